@@ -52,6 +52,9 @@ pub(super) async fn play(seed: u64, rules: u32, zones: &[&str]) -> Pair {
     pair.set_lease(dice.pick(&[HOUR / 4, 6 * HOUR, DAY, 2 * DAY]));
     while pair.model.days.len() < 400 {
         let is_edge = pass_time(&mut pair, dice).await;
+        if is_edge {
+            pair.repeat_report(rules);
+        }
         for _ in 0..=u64::from(is_edge) {
             match dice.below(100) {
                 0..40 => pair.report(dice.pick(&SLAVES), pair.model.now, 10 * (1 + dice.below(12))),

@@ -40,6 +40,10 @@ pub(super) struct Pair {
     pub differences: BTreeMap<&'static str, String>,
     ca: String,
     reports: u64,
+    /// When each slave last gave a sign of life, according to the model.
+    pub last_reports: BTreeMap<&'static str, u64>,
+    /// The slave and the sequence number of the latest counted report.
+    last_counted: Option<(&'static str, u64)>,
 }
 
 /// The product's id of the model's license with this index.
@@ -58,7 +62,15 @@ impl Pair {
         let cluster = Cluster { in_memory, context: Arc::new(context) };
         let mut model = Model::new(BEGIN);
         model.awaits_renewals = rules >= 11;
-        let pair = Pair { cluster, model, differences: BTreeMap::new(), ca: keys.ca, reports: 0 };
+        let pair = Pair {
+            cluster,
+            model,
+            differences: BTreeMap::new(),
+            ca: keys.ca,
+            reports: 0,
+            last_reports: BTreeMap::new(),
+            last_counted: None,
+        };
         assert!(pair.accepts("admin", Command::TrustKey(issuer())));
         for user in USERS {
             let (name, password, roles) = (user.into(), HASH.into(), Set::unit("seat_holder".into()));
@@ -178,6 +190,20 @@ impl Pair {
         let report = Report { time: Some(Moment(time)), ..world::report(slave, self.reports, bytes) };
         assert!(self.accepts("admin", Command::ReportUsage { reports: vec![report].into() }));
         self.model.report(slave, time, bytes);
+
+        if time >= self.model.days[self.model.today().saturating_sub(3)].starts {
+            self.last_reports.insert(slave, self.model.now);
+            self.last_counted = Some((slave, self.reports));
+        }
+    }
+
+    /// Sends new usage under a sequence number that has been counted. Only older rules take that for a sign of life.
+    pub(super) fn repeat_report(&mut self, rules: u32) {
+        let Some((slave, sequence)) = self.last_counted else { return };
+        assert!(self.accepts("admin", Command::ReportUsage { reports: [world::report(slave, sequence, 7)].into() }));
+        if rules < 14 {
+            self.last_reports.insert(slave, self.model.now);
+        }
     }
 
     /// Also allows long borrows.

@@ -106,11 +106,13 @@ impl Pair {
         let ends = |ends| if model.is_down { String::new() } else { format!(" {}", written(ends)) };
         let sessions = model.sessions.iter().map(|it| format!("{} {}{}", it.id, it.user, ends(it.ends)));
         let seats = format!("{} {} {}", model.seats(), model.held(), model.sessions.len() as u64 - model.held());
+        let last_reports = self.last_reports.iter().map(|(slave, at)| format!("{slave} {}", written(*at)));
         let lists = [
             ("cluster", "day day_ends", vec![format!("{} {}", today.date, written(today.ends))]),
             ("stacks", "id used_bytes quota_bytes", stacks.collect()),
             ("pools", "name used_bytes effective_quota_bytes warning_days in_violation", pools.collect()),
             ("slaves", "slave warning_count", slaves(model)),
+            ("slaves", "slave last_report", last_reports.collect()),
             ("licenses", "label state", licenses(model, ["not_yet_valid", "valid", "expired"], true)),
             ("seats", "count used waiting", vec![seats]),
             ("sessions", if model.is_down { "seat user" } else { "seat user ends" }, sessions.collect()),

@@ -6,7 +6,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::{Level, Report};
-use quartermaster_core::domain::state::{RULES_12, RULES_13};
+use quartermaster_core::domain::state::{RULES_12, RULES_13, RULES_14};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
@@ -86,6 +86,33 @@ fn a_silent_slave_lacks_volume_unless_it_has_only_sent_levels() {
 }
 
 #[test]
+fn a_repeated_report_keeps_its_levels_from_lapsing() {
+    let world = &mut world(RULES_14);
+    for _ in 0..24 {
+        assert_eq!(send(world, with_levels("db", 1, &[("shards", 7)])), Some(7));
+        world.now += HOUR_MS / 12;
+    }
+}
+
+#[test]
+fn duplicates_without_current_levels_are_no_sign_of_life_since_rules_14() {
+    for (rules, expected) in [(RULES_13, vec![]), (RULES_14, vec!["lapsed", "restarted"])] {
+        let world = &mut world(rules);
+        for night in 1..=4 {
+            world.now += DAY_MS;
+            send(world, report("restarted", 1, 5));
+            send(world, Report { rows: report("lapsed", 1, 5).rows, ..with_levels("lapsed", 1, &[("nodes", 1)]) });
+            send(world, report("retrying", night, 5));
+            send(world, report("retrying", 1, 5));
+        }
+
+        let mut missing: Vec<&str> = missing_data::recent(&world.ledger.state).iter().map(|it| it.slave).collect();
+        missing.sort_unstable();
+        assert_eq!(missing, expected, "rules {rules}");
+    }
+}
+
+#[test]
 fn only_a_final_star_in_a_sourcetype_is_a_wildcard() {
     const SENT: [&str; 9] = ["log", "a*z", "itsi_*", "itsi_", "itsi_notable", "itsi", "my_itsi_x", "logs", "abz"];
     for (rules, allowed_count) in [(RULES_12, 3), (RULES_13, 5)] {
@@ -113,9 +140,10 @@ fn only_a_final_star_in_a_sourcetype_is_a_wildcard() {
 proptest! {
     #[test]
     fn levels_agree_with_the_list_of_all_reports(
+        rules in RULES_13..=RULES_14,
         steps in vec((0..3_u8, prop::option::weighted(0.9, 1..8_u64), any::<bool>(), prop::bool::weighted(0.2)), 1..25),
     ) {
-        let world = &mut world(RULES_13);
+        let world = &mut world(rules);
         let mut counted: Vec<(u8, Option<u64>, bool)> = Vec::new();
         let mut expected = None;
         for (number, (epoch, sequence, has_levels, follows_silence)) in (0..).zip(steps) {
