@@ -100,6 +100,8 @@ def corrected(recorded: Question, release: Version) -> Question:
         reword_accounts(recorded)
     if release in exceptions.UNTRUSTED_LICENSES:
         add_untrusted_licenses(recorded, release)
+    if release in exceptions.POOL_WARNINGS:
+        correct_pool_warnings(recorded, release)
     if release in exceptions.OLD_AGENTS:
         add_old_agents(recorded)
     if release in exceptions.UNKNOWN_REVISION:
@@ -244,6 +246,23 @@ def add_untrusted_licenses(recorded: Question, release: Version) -> None:
     items = recorded["answer"]["items"]
     place = 0 if release in exceptions.ATTENTION_ORDER else [item["kind"] for item in items].index("host_name_mismatch")
     items[place:place] = [{"kind": "license_untrusted", "name": name} for name in UNTRUSTED_LICENSES[release]]
+
+
+def correct_pool_warnings(recorded: Question, release: Version) -> None:
+    """Adds the end of the violations, and turns the item about the pool with a single warning into a note."""
+    if not recorded["path"].startswith("/api/v1/attention") or recorded["status"] != 200:
+        return
+
+    items = recorded["answer"]["items"]
+    for item in list(items):
+        if item["kind"] == "pool_violated_slave_count":
+            # The first of the five warnings is from 26 March, and counts for the following 30 days.
+            ending = "; without further warnings, the violation ends when 2026-04-26 begins"
+            item["next_step"] = item["next_step"].replace(" until enough warnings have expired", ending)
+        elif item["kind"] == "pool_warning_count" and "have 5 warnings" not in item["text"]:
+            items.remove(item)
+            place = 0 if release in exceptions.ATTENTION_ORDER else [other["kind"] for other in items].index("slave_silent")
+            items.insert(place, item | {"severity": "INFO"})
 
 
 def add_old_agents(recorded: Question) -> None:

@@ -36,6 +36,7 @@ EARLY_DAYS = Releases((0, 4), (0, 6))
 SILENCE_AS_LOSS = Releases((0, 7), (0, 7))
 ACCOUNT_WORDING = Releases((0, 7), (0, 8))
 UNTRUSTED_LICENSES = Releases((0, 4), (0, 8))
+POOL_WARNINGS = Releases((0, 4), (0, 9))
 UNNAMED_SILENCE = Releases((0, 4), (0, 7))
 
 # Parts of responses that are not compared.
