@@ -87,7 +87,7 @@ pub(super) struct PendingArchive {
 }
 
 /// Identifies an archive while it is written and renamed. The creation time distinguishes a reused inode.
-type Key = (FileId, Option<u64>);
+pub(super) type Key = (FileId, Option<u64>);
 
 impl PendingArchive {
     const fn key(&self) -> Key {

@@ -19,6 +19,7 @@ use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::open_files::open_if_same;
 use crate::files::watched;
+use crate::scan::archives::Key;
 use crate::scan::history::CLOCK_MARGIN_MS;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::names::{
@@ -48,6 +49,10 @@ pub(super) struct Member {
 }
 
 impl Member {
+    pub(super) fn key(&self) -> Key {
+        (self.id, self.stamp.created_ms())
+    }
+
     /// Returns true if it was unpacked from an archive.
     pub(super) fn is_unpacked(&self) -> bool {
         !self.is_archive && self.stamp.has_inherited_time()

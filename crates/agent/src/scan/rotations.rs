@@ -22,14 +22,15 @@
 //!
 //! A log that is rotated during a scan breaks that order: the scan may miss one file, and still read a newer one. So once
 //! an archive has continued a log, those that follow it in quick succession, a *burst*, are judged by their content.
+//! An archive that merely replaces another is not part of the burst, because a script has rewritten it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::files::file::{FileId, Fingerprint, HEAD_BYTES, Mark, Stamp};
 use crate::files::gzip::{has_unpacked_size, is_gzip, unpacked_head};
 use crate::files::watched;
-use crate::scan::archives::{PendingArchive, Role};
+use crate::scan::archives::{Key, PendingArchive, Role};
 use crate::scan::contents::MIN_COMPARED_BYTES;
 use crate::scan::families::{Family, Logs, Member};
 use crate::scan::history::{CLOCK_MARGIN_MS, MAX_UNNOTICED_MS};
@@ -64,12 +65,32 @@ struct PreviousLog<'a> {
 }
 
 /// A time in which a log's archives follow each other closely.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Burst {
+    /// The archive with which it began.
+    first: Key,
     /// The earliest modification time of its archives.
     from_ms: u64,
     /// The last scan that found an archive that continues the log.
     confirmed_ms: u64,
+    /// The log's archives at that scan.
+    archives: BTreeMap<PathBuf, Key>,
+}
+
+impl Burst {
+    /// Moves the start of the burst past the archives that have been rewritten, for example to mask addresses.
+    fn skip_rewritten(&mut self, family: &Family) {
+        let known: BTreeSet<Key> = self.archives.values().copied().collect();
+        let present: BTreeSet<Key> = family.members.iter().map(Member::key).collect();
+        for member in &family.members {
+            // Rotation reuses names too, but it moves the old archive away, or replaces it with a known one.
+            let has_replaced = self.archives.get(&member.path).is_some_and(|old| !present.contains(old));
+            // The first archive may also have been overwritten in place.
+            if has_replaced && !known.contains(&member.key()) || member.key() == self.first {
+                self.from_ms = self.from_ms.max(member.stamp.modified_ms());
+            }
+        }
+    }
 }
 
 /// What is known about the rotations of one log.
@@ -90,7 +111,8 @@ struct Rotation<'a> {
     is_counted_log: bool,
     /// That log, if only the content shows which one it is.
     continued_log: Option<PathBuf>,
-    burst: Option<Burst>,
+    /// The start of the log's burst.
+    burst_ms: Option<u64>,
     /// The archive that holds the previous log in another form.
     converted: Option<FileId>,
     /// The paths with a [`DatedName`] at which content was counted.
@@ -124,8 +146,8 @@ impl Tailer {
         let read_ms = self.history.family_read_ms(&family.log).min(self.history.family_read_ms(&family.target));
         let since_ms = if is_first_scan { scan.now_ms } else { read_ms.unwrap_or(self.history.started_ms(watch)) };
 
-        let burst = if is_first_scan { None } else { self.update_burst(scan, family, logs, since_ms) };
-        let is_in_burst = |member: &Member| burst.is_some_and(|burst| member.stamp.modified_ms() >= burst.from_ms);
+        let burst_ms = if is_first_scan { None } else { self.update_burst(scan, family, logs, since_ms) };
+        let is_in_burst = |member: &Member| burst_ms.is_some_and(|from_ms| member.stamp.modified_ms() >= from_ms);
         let may_be_new = |member: &Member| has_appeared(member, since_ms) || member.is_archive && is_in_burst(member);
         let is_unseen = |member: &Member| may_be_new(member) && !self.has_seen(scan, member);
         let unseen: Vec<usize> = (0..family.members.len()).filter(|at| is_unseen(&family.members[*at])).collect();
@@ -143,7 +165,7 @@ impl Tailer {
 
         let entries = logs.entries(&family.log);
         let mut rotation = self.examine(scan, family, logs, since_ms);
-        rotation.burst = burst;
+        rotation.burst_ms = burst_ms;
         let own_series = rotation.own_series(&entries);
         let is_own = |member: &Member| !member.is_ambiguous || own_series.contains(&Series::of(&member.path));
 
@@ -187,17 +209,15 @@ impl Tailer {
         files
     }
 
-    /// Begins or prolongs a burst if a new archive continues the log. Returns the log's burst.
-    fn update_burst(
-        &mut self,
-        scan: &ScanResult<'_>,
-        family: &Family,
-        logs: &Logs<'_>,
-        since_ms: u64,
-    ) -> Option<Burst> {
+    /// Begins or prolongs a burst if a new archive continues the log. Returns the start of the log's burst.
+    fn update_burst(&mut self, scan: &ScanResult<'_>, family: &Family, logs: &Logs<'_>, since_ms: u64) -> Option<u64> {
         let earliest_ms = scan.now_ms.saturating_sub(MAX_UNNOTICED_MS);
         if since_ms < earliest_ms {
             return None;
+        }
+
+        if let Some(burst) = self.bursts.get_mut(&family.log) {
+            burst.skip_rewritten(family);
         }
 
         let is_new_archive = |member: &&Member| {
@@ -211,14 +231,18 @@ impl Tailer {
                 || family.live.is_none() && self.continued_log(scan, archive, logs, since_ms).is_some()
         };
         if let Some(first) = family.members.iter().filter(is_new_archive).take(MAX_SAMPLES).find(continues_log) {
-            let burst = Burst { from_ms: first.stamp.modified_ms(), confirmed_ms: scan.now_ms };
-            self.bursts.entry(family.log.clone()).or_insert(burst).confirmed_ms = scan.now_ms;
+            let from_ms = first.stamp.modified_ms();
+            let new = Burst { first: first.key(), from_ms, confirmed_ms: 0, archives: BTreeMap::new() };
+            let burst = self.bursts.entry(family.log.clone()).or_insert(new);
+            let archives = family.members.iter().filter(|member| member.is_archive);
+            burst.archives = archives.map(|archive| (archive.path.clone(), archive.key())).collect();
+            burst.confirmed_ms = scan.now_ms;
         }
 
         // Old files may be gzipped together too, and their content need not be known.
         let burst = self.bursts.get_mut(&family.log)?;
         burst.from_ms = burst.from_ms.max(earliest_ms).max(self.history.started_ms(&self.watches[family.watch]));
-        Some(*burst)
+        Some(burst.from_ms)
     }
 
     /// Returns true if a file is tracked, or an archive has been dealt with.
@@ -259,7 +283,7 @@ impl Tailer {
             was_away,
             is_counted_log: is_known || continued_log.is_some(),
             continued_log,
-            burst: None,
+            burst_ms: None,
             converted: None,
             counted_days: counted_paths.filter(|path| path.file_name().and_then(DatedName::parse).is_some()).collect(),
             open_stamp: open.and_then(|file| Some(Stamp::from_metadata(&file.metadata().ok()?))),
@@ -513,7 +537,7 @@ impl<'a> Rotation<'a> {
         };
 
         // A burst's first archive keeps its role, because it may be a filtered log that still has the same head.
-        let follows_in_burst = self.burst.is_some_and(|burst| members[index].stamp.modified_ms() > burst.from_ms);
+        let follows_in_burst = self.burst_ms.is_some_and(|from_ms| members[index].stamp.modified_ms() > from_ms);
         if role == Role::Earlier && follows_in_burst { Role::Unknown } else { role }
     }
 

@@ -315,3 +315,53 @@ fn dumps_that_begin_like_a_short_log_do_not_count_unless_it_was_replaced_beside_
         assert_eq!(race.error(), 0, "{directory}");
     }
 }
+
+#[test]
+fn an_archive_that_is_rewritten_after_a_rotation_counts_once() {
+    let mut failures = Vec::new();
+    for (style, archive, temporary) in [
+        (Style::Logrotate, "app.log.1.gz", Some("app.log.1.gz.tmp")),
+        (Style::Logrotate, "app.log.1.gz", Some("app.log.1.tmp.gz")),
+        (Style::Logrotate, "app.log.1.gz", None),
+        (Style::Logrotate, "app.log.2.gz", Some("masked.gz")),
+        (Style::CopyTruncate, "app.log.1.gz", Some("masked")),
+        (Style::Log4j, "app-2023-11-14-2.log.gz", Some("masked")),
+    ] {
+        for seconds in [5, 10, 30, 75] {
+            let mut race = rotating(style, "*.log", 1, 0);
+            race.scan();
+            let masked = gzip(&lines(40));
+            let output = temporary.unwrap_or(archive);
+            race.plan(output, Call::Truncate);
+            for _ in 1..seconds * 1_000 / SCAN_INTERVAL_MS {
+                race.write(1);
+                race.scan();
+            }
+
+            race.plan(output, Call::Append(masked));
+            if output != archive {
+                race.plan(output, Call::RenameTo(archive.to_owned()));
+            }
+            let error = race.error();
+            if error != 0 {
+                failures.push((style, archive, temporary, seconds, error));
+            }
+        }
+    }
+    assert_eq!(failures, []);
+}
+
+#[test]
+fn fast_rotation_that_overwrites_its_oldest_archive_loses_nothing() {
+    let errors = errors_by_operation(|| {
+        let mut race = rotating(Style::Logrotate, "*.log", 4, 0);
+        race.scan();
+        for _ in 0..3 {
+            // Only four of the five archives are renumbered.
+            race.rotations = 4;
+            race.rotate(Style::Logrotate);
+        }
+        race
+    });
+    assert_eq!(errors, []);
+}
