@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_util::stream;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
-use quartermaster_presentation::csv;
 use quartermaster_presentation::fields::{name, names};
+use quartermaster_presentation::{csv, license_grants};
 use quartermaster_types::api::{DayState, JournalPage, License, Page, Term, UsageHistory, UsageRow, days_text};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -44,6 +44,9 @@ const LICENSE_COLUMNS: &[&str] = &[
     "quota_bytes",
     "seats",
     name!(License.unused),
+    "amount",
+    "unit",
+    "grants",
 ];
 
 /// The columns of a license on a source, which is another license server that an agent monitors.
@@ -245,7 +248,7 @@ fn license_row(license: &License) -> Value {
         }
     }
 
-    let mut row = json!(license);
+    let mut row = license_grants::csv_row(license);
     row["quota_bytes"] = quota_bytes.into();
     row["seats"] = seats.into();
     row

@@ -22,6 +22,17 @@ FLAGS = "headless disable-gpu disable-quic no-first-run disable-background-netwo
 WIDE, PAPER, PHONE = 1360, 680, 390
 # The default comes last, so that an inspection ends with it.
 LOOKS = {"phone-dark": (PHONE, "dark"), "phone-light": (PHONE, "light"), "dark": (WIDE, "dark"), "light": (WIDE, "light")}
+# Finds the dates in the console's text whose first and last characters are on different lines.
+BROKEN_DATES = r"""
+const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = new Range(), broken = [];
+while (document.body.matches(".framed") && texts.nextNode()) {
+  for (const date of texts.currentNode.data.matchAll(/(?<![^ (])\d{4}-\d\d-\d\d/g)) {
+    range.setStart(texts.currentNode, date.index);
+    range.setEnd(texts.currentNode, date.index + date[0].length);
+    if (new Set([...range.getClientRects()].map(box => box.top)).size > 1) broken.push(date.input);
+  }
+}
+return broken"""
 
 
 class Browser:
@@ -102,12 +113,13 @@ class Browser:
         self.leave(self.find(f'{within}//*[self::a or self::button][normalize-space()="{text}"]{shown}').click)
 
     def faults(self, axe: str) -> list[str]:
-        """What axe finds on the page, whether it is wider than the window, and errors of script or security policy."""
+        """What axe finds on the page, faults of its layout, and errors of script or security policy."""
         self.driver.execute_script(f"if (!window.axe) {{ {axe}\n }}")
         found = self.driver.execute_script("return axe.run({resultTypes: ['violations']}).then(all => all.violations)")
         faults = [f"{each['id']} ({each['impact']}): {each['nodes'][0]['html'][:200]}" for each in found]
         if self.driver.execute_script("return document.documentElement.scrollWidth > innerWidth"):
             faults.append("it is wider than the window")
+        faults += [f"a date breaks across lines in: {text}" for text in self.driver.execute_script(BROKEN_DATES)]
         log = self.driver.get_log("browser")
         return faults + [line["message"] for line in log if line["source"] in ("javascript", "security")]
 

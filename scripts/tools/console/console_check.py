@@ -118,11 +118,19 @@ class Day:
         self.browser.look(WIDE, "light")
 
     def print_statement(self) -> None:
-        """prints a statement and a chart from the dark theme"""
-        self.open("statement?period=recent")
+        """splits a cost, and prints the statement and a chart from the dark theme"""
+        self.open("statement")
+        self.browser.find('//summary[starts-with(., "Period")]').click()
+        self.inspect("statement-period")
+        self.browser.press("30 days")
+        self.browser.find('//summary[.="Cost and payers"]').click()
+        self.browser.fill({"Total cost": "1200"})
+        self.inspect("statement-cost")
+        self.browser.press("Show")
+        self.browser.sees("Period: 30 days")
         self.browser.look(PAPER, "dark", media="print")
-        self.browser.sees("Who used how much", "Volume by pool", "node n1")
-        controls = ["Menu", "attention", "Sign out", "Renewals", "CSV", "Split a cost", "Read more"]
+        self.browser.sees("Who used how much", "Total cost", "1,200.00", "Volume by pool", "node n1")
+        controls = ["Menu", "attention", "Sign out", "Renewals", "CSV", "Period:", "Cost and payers", "Read more"]
         assert not any(control in self.browser.text() for control in controls), self.browser.text()
         assert self.browser.find("//main//td").value_of_css_property("display") == "table-cell"
         assert self.browser.find("//body").value_of_css_property("background-color") == "rgba(255, 255, 255, 1)"
@@ -332,7 +340,7 @@ class Day:
         """downloads files that the command line verifies"""
         for action, ending, command in (
             ("back-up", "backup", "backup verify"),
-            ("true-up", "report", "report verify"),
+            ("true-up", "tar", "report verify"),
             ("signed-position", "position", "journal verify --checkpoint"),
         ):
             self.open(f"do/{action}")
@@ -413,6 +421,9 @@ class Day:
         self.open("cluster")
         self.browser.sees("1 of 3", "What to do")
         self.inspect("no-majority")
+        assert "docs/" not in self.browser.text()
+        self.browser.press("the manual")
+        self.browser.sees("Quartermaster manual", "Rescue a cluster")
         self.browser.driver.close()
         self.browser.driver.switch_to.window(form)
         self.estate.cluster.start_all()

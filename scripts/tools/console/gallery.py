@@ -16,7 +16,7 @@ from testkit.tool import clean_own_environment, temp_dir
 from console.browser import PHONE, Browser
 
 # All forms share one template, so a few of them show every kind of field.
-FORMS = ("do/install-license", "do/edit-pool", "do/reserve-seats", "do/create-token", "do/create-user")
+FORMS = ("do/install-license", "do/edit-pool", "do/reserve-seats", "do/create-token", "do/create-user", "do/true-up")
 LINKS = """return [...document.querySelectorAll('a[href^="/ui/"]')].map(link => link.getAttribute('href').slice(4))"""
 
 
@@ -37,7 +37,7 @@ class Gallery:
         self.browser.press("Sign in")
         self.browser.sees("Sign out")
 
-        pending = ["", "messages", "statement?period=this-month"]
+        pending = ["", "messages", "statement?period=this-month&cost=12000"]
         seen = set()
         while pending:
             target = pending.pop(0)

@@ -22,7 +22,7 @@ pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
     let screens = [
         ("licenses", LICENSES),
         ("pools", POOLS),
-        ("usage", USAGE),
+        ("do/true-up", TRUE_UP),
         ("seats", SEATS),
         ("sources", SOURCES),
         ("journal", JOURNAL),
@@ -285,7 +285,7 @@ const SOURCES: &[Action] = &[Action {
     ..action("forget-source", "Forget source", "Forget", "forgetSource")
 }];
 
-const USAGE: &[Action] = &[Action {
+const TRUE_UP: &[Action] = &[Action {
     subject: Subject::Year,
     fields: &[
         field("from", "First day", Kind::Date, ""),
@@ -297,9 +297,10 @@ const USAGE: &[Action] = &[Action {
             "Produces a smaller file, which cannot be checked against later signed journal positions.",
         ),
     ],
-    effect: "A signed file with each day's entitlements and usage. Anyone with the cluster's ca.pem can \
+    effect: "A signed tar archive for an auditor or a vendor, with each day's entitlements and usage. It contains a \
+         printable page, report.html. Send the archive unchanged, so that anyone with the cluster's ca.pem can \
          verify it: quartermaster report verify FILE --ca ca.pem",
-    then: NextStep::Download("report"),
+    then: NextStep::Download("tar"),
     ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
 }];
 

@@ -464,7 +464,8 @@ impl<'a> Draft<'a> {
             is_dangerous: action.confirm == Confirm::Name,
             // A form that was already submitted can be retried once there is a leader.
             is_disabled: self.read_only().is_some() && !self.was_submitted(),
-            cancel: Some(self.return_url()),
+            // A form that is itself in the navigation has no screen to return to.
+            cancel: Some(self.return_url()).filter(|url| url.path != self.visit.here().path),
             ..Form::post(&self.visit.here(), inputs, if is_preview_next { "Preview" } else { button })
         }
     }

@@ -48,7 +48,7 @@ impl ManualEntry {
     }
 }
 
-fn address(target: &str) -> String {
+pub(crate) fn address(target: &str) -> String {
     let rest = target.strip_prefix("docs/").or_else(|| target.strip_prefix(START_PAGE)).unwrap_or(target);
     format!("/ui/manual/{rest}")
 }
@@ -68,6 +68,7 @@ pub(crate) fn page_about(screen: &str) -> String {
         "sources" => "docs/guides/sources.md",
         "statement" | "renewals" => "docs/guides/statements.md",
         "journal" => "docs/guides/history.md",
+        "do/true-up" => "docs/guides/audit.md",
         "cluster" => "docs/operate/nodes.md",
         "people" => "docs/reference/accounts.md#roles-and-rights",
         "settings" => "docs/reference/settings.md#cluster-settings",

@@ -8,7 +8,7 @@ use quartermaster_types::api::{AttentionItem, Remedy, Severity, Topic};
 
 use crate::forms;
 use crate::url::Url;
-use crate::view::{Cell, Link, Summary, Table, Tone, grouped, readable, sentence};
+use crate::view::{Cell, Link, Prose, Summary, Table, Tone, grouped, readable, sentence};
 use crate::visit::Visit;
 
 /// Returns the badge and the list for the page header. `items` is sorted with the most severe one first.
@@ -63,7 +63,10 @@ pub(super) fn badge(visit: &Visit, item: &AttentionItem) -> Cell {
 pub(super) fn issue(visit: &Visit, row: &Row<'_>) -> Cell {
     let details = row.others.iter().map(|other| &other.text).chain([&row.worst.next_step]);
     let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
-    Cell::text(sentence(&visit.clock.localize(&row.worst.text))).note(details.join(" "))
+    // The items' texts contain the names that the next step may repeat.
+    let texts: String = row.items().map(|item| item.text.as_str()).collect();
+    let note = Prose::message(&details.join(" ")).quoting(&texts);
+    Cell::text(sentence(&visit.clock.localize(&row.worst.text))).prose_note(note)
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {

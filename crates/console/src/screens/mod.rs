@@ -36,7 +36,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 6] = [
     ("Volume", &[("pools", "Pools and slaves"), ("usage", "Usage")]),
     ("", &[("seats", "Seats")]),
     ("Licenses", &[("licenses", "Installed"), ("sources", "Sources"), ("renewals", "Renewals")]),
-    ("Reports", &[("statement", "Statement"), ("journal", "Journal")]),
+    ("Reports", &[("statement", "Statement"), ("journal", "Journal"), ("do/true-up", "True-up report")]),
     ("Administration", &[("cluster", "Cluster"), ("people", "People"), ("settings", "Settings")]),
 ];
 
@@ -57,6 +57,7 @@ pub(super) fn navigation(visit: &Visit) -> Vec<ScreenGroup> {
 fn may_see(visit: &Visit, screen: &str) -> bool {
     match screen {
         "journal" => visit.may(Right::ReadJournal),
+        "do/true-up" => visit.may(Right::ReadJournal) && !visit.is_historical(),
         "seats" => visit.may(Right::View) || visit.may(Right::TakeSeats),
         "pools" | "statement" => visit.may(Right::View) || !visit.identity.pools.is_empty(),
         "people" => true,

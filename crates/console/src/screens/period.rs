@@ -10,12 +10,13 @@ use crate::view::{Control, Input, Preset};
 use crate::visit::Visit;
 
 /// The periods that get a link. An address can name any period of the API.
-const PRESETS: [(PeriodPreset, &str); 5] = [
+const PRESETS: [(PeriodPreset, &str); 6] = [
     (PeriodPreset::Recent, "30 days"),
     (PeriodPreset::Last90Days, "90 days"),
     (PeriodPreset::Last365Days, "365 days"),
     (PeriodPreset::ThisMonth, "This month"),
     (PeriodPreset::LastMonth, "Last month"),
+    (PeriodPreset::LastQuarter, "Last quarter"),
 ];
 
 /// Returns the name of the selected preset. Bookmarks may still use the short names.

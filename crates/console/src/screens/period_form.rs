@@ -8,7 +8,7 @@ use quartermaster_types::api::{Date, PeriodCoverage};
 use super::period;
 use crate::api::Result;
 use crate::url::Url;
-use crate::view::{Block, Form, Input, Link, Notice, Section, Tone};
+use crate::view::{Block, Form, Input, Link, Menu, Notice, Preset, Section, Tone};
 use crate::visit::Visit;
 
 /// Maximum number of rows in a table. The CSV file has all of them.
@@ -16,14 +16,22 @@ pub(super) const MAX_ROWS: usize = 100;
 /// Maximum number of seat types that get sections of their own.
 pub(super) const MAX_SEAT_TYPES: usize = 20;
 
-/// Returns links to common periods, and a form with the dates and other `inputs`. `shown` is the displayed period, or
-/// `None` after an error, in which case the form is open for corrections. Otherwise it is collapsed to `summary`, so
-/// that the figures come first on a phone.
-pub(super) fn picker(visit: &Visit, shown: Option<(Date, Date)>, summary: &'static str, inputs: Vec<Input>) -> Section {
-    let inputs = period::inputs(visit, shown).into_iter().chain(inputs).collect();
-    let form = Form::get(visit.here().with("period", ""), inputs, "Show");
-    let form = if shown.is_some() { Block::CollapsedForm(summary, form) } else { form.into() };
-    Section::new("Period").presets(period::presets(visit, shown)).block(form)
+/// Returns the menu that selects the period. `shown` is the first and last day that the page displays.
+pub(super) fn period_menu(visit: &Visit, shown: (Date, Date), presets: Vec<Preset>) -> Menu {
+    let current = presets.iter().find(|preset| preset.is_current).map_or("Custom", |preset| preset.label);
+    let form = Form::get(visit.here().with("period", ""), period::inputs(visit, Some(shown)).into(), "Show");
+    Menu { label: format!("Period: {current}"), presets, form }
+}
+
+/// Returns a menu that sets other parameters, and keeps the period.
+pub(super) fn options_menu(visit: &Visit, label: &str, inputs: Vec<Input>) -> Menu {
+    Menu { label: label.to_owned(), presets: Vec::new(), form: Form::get(visit.here(), inputs, "Show") }
+}
+
+/// Returns the fields of both menus as an open form, in which the user can correct a request that has failed.
+pub(super) fn correction(visit: &Visit, inputs: Vec<Input>) -> Section {
+    let inputs = period::inputs(visit, None).into_iter().chain(inputs).collect();
+    Section::new("Period").presets(period::presets(visit, None)).block(Form::get(visit.here(), inputs, "Show"))
 }
 
 /// Returns the notes of a response, as a warning if the period is not completely covered.

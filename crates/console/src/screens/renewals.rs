@@ -23,8 +23,6 @@ use crate::visit::Visit;
 const MAX_LEVELS: u64 = 12;
 /// Maximum number of stacks that get a chart.
 const MAX_CHARTS: usize = 10;
-/// The title of the form that selects the period.
-const OPTIONS: &str = "Other dates, or later expiries";
 
 /// Returns the API request for the page.
 pub(crate) fn request(visit: &Visit) -> Url {
@@ -39,22 +37,30 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let renewals: Renewals = match visit.api.get(request(visit)).await {
         Ok(renewals) => renewals,
         Err(problem) => {
-            let picker = period_form::picker(visit, None, OPTIONS, inputs(visit.param("within")));
-            return Ok(page.problem(problem).section(picker));
+            let form = period_form::correction(visit, inputs(visit.param("within")));
+            return Ok(page.problem(problem).section(form));
         }
     };
 
     let Renewals { from, to, within_days, .. } = renewals;
+    page.menus = vec![
+        period_form::period_menu(visit, (from, to), period::presets_with_observed(visit, (from, to))),
+        period_form::options_menu(visit, "Expiries", inputs(&within_days.to_string())),
+    ];
+
     // Licenses that belong to a contract are summarized in its row. The others get a table of their own.
     let separate = renewals.separate_licenses();
-    let picker = period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string()));
+    let (first, second) = match (&separate[..], &renewals.contracts[..]) {
+        (_, []) => (licenses(visit, &separate), None),
+        ([], all) => (contracts(visit, all), None),
+        (_, all) => (licenses(visit, &separate), Some(contracts(visit, all))),
+    };
+    let notes = period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]);
     page = page
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
         .actions([period_form::csv_link(visit, "export/renewals.csv")])
-        .notice(period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
-        .section(picker.presets(period::presets_with_observed(visit, (from, to))))
-        .section((!separate.is_empty() || renewals.contracts.is_empty()).then(|| licenses(visit, &separate)))
-        .section((!renewals.contracts.is_empty()).then(|| contracts(visit, &renewals.contracts)))
+        .section(first.blocks(notes.map(Block::Notice)))
+        .section(second)
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)))
         .section(super::missing_data::section(&renewals.missing_data));
 
@@ -191,8 +197,8 @@ async fn seat_chart(visit: &Visit, (from, to): (Date, Date), seat_type: &str) ->
 }
 
 fn seats(seats: &SeatDemand, chart: Result<Block>) -> Section {
-    let users =
-        seats.denied_users.filter(|users| *users > 0).map(|users| format!("{users} counting each user once a day"));
+    let users = seats.denied_users.filter(|users| (1..seats.true_denials).contains(users));
+    let users = users.map(|users| format!("If each user is counted only once a day, the total is {users}."));
     let repeats_verdict = seats.verdict.as_ref().is_some_and(|verdict| verdict.reason == seats.text);
     let facts = [
         ("Today's seats", verdict(seats.verdict.as_ref())),

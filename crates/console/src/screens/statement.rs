@@ -18,8 +18,6 @@ use crate::visit::Visit;
 
 /// Maximum number of seat types to choose from.
 const MAX_CHOICES: usize = 1_000;
-/// The title of the form that selects the period, the cost and the payers.
-const OPTIONS: &str = "Split a cost, or choose dates and payers";
 
 /// Returns the API request for the page, and its response. The default period is last month, or this month if there
 /// is no data for last month.
@@ -63,15 +61,19 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     page.is_live = false;
     let statement = match load(visit).await {
         Ok((_, statement)) => statement,
-        Err(problem) => return Ok(page.problem(problem).section(period_form::picker(visit, None, OPTIONS, inputs))),
+        Err(problem) => return Ok(page.problem(problem).section(period_form::correction(visit, inputs))),
     };
 
     let Statement { from, to, .. } = statement;
+    page.menus = vec![
+        period_form::period_menu(visit, (from, to), period::presets(visit, Some((from, to)))),
+        period_form::options_menu(visit, "Cost and payers", inputs),
+    ];
+    let notes = period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]);
     page = page
         .lead(&format!("Who used how much from {from} to {to}"))
         .actions([period_form::csv_link(visit, "export/statement.csv")])
-        .notice(period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
-        .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs))
+        .section(Section::new("").block(totals(&statement)).blocks(notes.map(Block::Notice)))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
         .section(missing_data::section(&statement.missing_data))
         .section(missing_data::overlaps(&statement.possible_overlaps))
@@ -93,6 +95,35 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 
     let more = period_form::truncation(statement.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
+}
+
+/// Shows the total cost, volume and seat time. A total is unknown if no day of the period has data.
+fn totals(statement: &Statement) -> Block {
+    let held_ms = statement.seat_types.iter().map(|seats| seats.held_ms).fold(0, u64::saturating_add);
+    let mut tiles = Vec::from_iter(total_cost(statement).map(|total| ("Total cost", total)));
+    for (label, coverage, total) in [
+        ("Total volume", &statement.volume_coverage, Cell::bytes(statement.used_bytes)),
+        ("Seat-hours", &statement.seat_coverage, Cell::figure(hours_text(held_ms))),
+    ] {
+        if let Some(coverage) = coverage {
+            tiles.push((label, if coverage.days > 0 { total } else { Cell::text("No data") }));
+        }
+    }
+    Block::tiles(tiles)
+}
+
+/// Adds up the costs of the rows. The owner of a pool sees only some rows, and owes only their sum.
+fn total_cost(statement: &Statement) -> Option<Cell> {
+    let whole = statement.cost_cents?;
+    let pools = statement.pools.iter().map(|pool| pool.cost_cents);
+    let indexes = statement.indexes.iter().map(|index| index.cost_cents);
+    let users = statement.seat_types.iter().flat_map(|seats| &seats.users).map(|user| user.cost_cents);
+
+    Some(match pools.chain(indexes).chain(users).flatten().reduce(u64::saturating_add) {
+        None => cost(whole).note("Not split"),
+        Some(sum) if sum < whole => cost(sum).note(format!("Your pools' share of {}", cost_text(whole))),
+        Some(sum) => cost(sum),
+    })
 }
 
 /// Returns the drop-down list for the `for` parameter, which chooses what the statement covers.
@@ -214,5 +245,9 @@ fn share(ppm: u64) -> Cell {
 }
 
 fn cost(cents: u64) -> Cell {
-    Cell::figure(format!("{}.{:02}", grouped(cents / 100), cents % 100))
+    Cell::figure(cost_text(cents))
+}
+
+fn cost_text(cents: u64) -> String {
+    format!("{}.{:02}", grouped(cents / 100), cents % 100)
 }

@@ -55,7 +55,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let days =
         Section::new("By day").presets(period::presets(visit, shown)).block(Form::get(visit.here(), inputs, "Show"));
     let stack_items = if pool.is_empty() { stack_items(visit).await } else { None };
-    let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], "")).section(stack_items);
+    let page = Page::new("usage", "Usage").section(stack_items);
 
     let history = match history {
         Ok(history) => history,

@@ -6,7 +6,7 @@ use quartermaster_types::api::Timestamp;
 use quartermaster_types::{duration, quantity};
 use serde_json::Value;
 
-use super::Clock;
+use super::{Clock, Prose};
 use crate::api::plain;
 use crate::url::Url;
 
@@ -65,7 +65,7 @@ pub(crate) struct Cell {
     /// The exact value, shown on hover.
     exact: String,
     /// A second line.
-    note: String,
+    note: Prose,
     url: Option<Url>,
     look: Look,
     /// The sort key, which takes precedence over the text.
@@ -237,8 +237,12 @@ impl Cell {
 
     /// Adds a second line, unless it repeats the first.
     pub(crate) fn note(self, note: impl AsRef<str>) -> Cell {
-        let note = readable(note.as_ref());
-        if note == self.text { self } else { Cell { note, ..self } }
+        self.prose_note(Prose::plain(note.as_ref()))
+    }
+
+    /// Like [`Cell::note`], for a text that may have markup.
+    pub(crate) fn prose_note(self, note: Prose) -> Cell {
+        if note.text == self.text { self } else { Cell { note, ..self } }
     }
 
     /// Returns the CSS class of the cell's column.
@@ -251,7 +255,7 @@ impl Cell {
     }
 
     fn is_missing(&self) -> bool {
-        self.text == MISSING && self.note.is_empty()
+        self.text == MISSING && self.note.text.is_empty()
     }
 
     /// Returns true if this is a cell for buttons that has none.

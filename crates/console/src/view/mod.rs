@@ -7,6 +7,7 @@ mod form;
 pub(super) mod glossary;
 mod notice;
 mod page;
+mod prose;
 mod sorting;
 mod table;
 
@@ -17,8 +18,9 @@ pub(super) use clock::Clock;
 pub(super) use form::{Choice, Control, Form, Input};
 pub(super) use notice::Notice;
 pub(super) use page::{
-    Block, Frame, Page, Preset, ScreenGroup, ScreenLink, Section, Step, Summary, bare_page, framed_page,
+    Block, Frame, Menu, Page, Preset, ScreenGroup, ScreenLink, Section, Step, Summary, bare_page, framed_page,
 };
+pub(super) use prose::Prose;
 pub(super) use sorting::Sorting;
 pub(super) use table::Table;
 
@@ -28,6 +30,7 @@ impl HtmlSafe for Chart {}
 impl HtmlSafe for Form {}
 impl HtmlSafe for Link {}
 impl HtmlSafe for Notice {}
+impl HtmlSafe for Prose {}
 impl HtmlSafe for Section {}
 impl HtmlSafe for Table {}
 impl HtmlSafe for glossary::Term {}

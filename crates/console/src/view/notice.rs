@@ -2,8 +2,7 @@
 
 use askama::Template;
 
-use super::cell::readable;
-use super::{Clock, Link, Tone, sentence};
+use super::{Clock, Link, Prose, Tone, sentence};
 use crate::api::Problem;
 use crate::url::Url;
 
@@ -14,23 +13,23 @@ const FOR_PROGRAMMERS: [&str; 4] = ["bad_body", "membership", "unauthenticated",
 #[template(path = "notice.html")]
 pub(crate) struct Notice {
     tone: Tone,
-    text: String,
-    more: Vec<String>,
+    text: Prose,
+    more: Vec<Prose>,
     link: Option<Link>,
 }
 
 impl Notice {
     pub(crate) fn new(tone: Tone, text: impl AsRef<str>) -> Notice {
-        Notice { tone, text: readable(text.as_ref()), more: Vec::new(), link: None }
+        Notice { tone, text: Prose::message(text.as_ref()), more: Vec::new(), link: None }
     }
 
     pub(crate) fn more(mut self, text: impl AsRef<str>) -> Notice {
-        self.more.push(readable(text.as_ref()));
+        self.more.push(Prose::message(text.as_ref()));
         self
     }
 
     pub(super) fn localize_times(&mut self, clock: &Clock) {
-        self.text = clock.localize(&self.text);
+        self.text.text = clock.localize(&self.text.text);
     }
 
     pub(crate) fn link(self, label: &'static str, url: Url) -> Notice {
@@ -45,9 +44,12 @@ impl From<Problem> for Notice {
                 "The cluster did not respond in time. Submit the form again unchanged; it will not be applied twice.",
             );
         }
-        let mut notice = Notice::new(Tone::Bad, sentence(&problem.message));
+
+        let values = problem.error.numbers.to_string();
+        let prose = |text: &str| Prose::message(&sentence(text)).quoting(&values);
+        let mut notice = Notice { tone: Tone::Bad, text: prose(&problem.message), more: Vec::new(), link: None };
         if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
-            notice = notice.more(sentence(&problem.error.hint));
+            notice.more.push(prose(&problem.error.hint));
         }
         match problem.record {
             Some(record) => notice.link("Why?", Url::page("record").with("name", record)),

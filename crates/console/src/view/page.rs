@@ -8,7 +8,7 @@ use quartermaster_api::response::Response;
 
 use super::cell::readable;
 use super::glossary::Term;
-use super::{Cell, Chart, Clock, Form, Link, Notice, Table};
+use super::{Cell, Chart, Clock, Form, Link, Notice, Prose, Table};
 use crate::api::{Problem, Result};
 use crate::url::Url;
 use crate::{assets, manual};
@@ -19,6 +19,7 @@ pub(crate) struct Page {
     screen: Option<&'static str>,
     title: String,
     lead: String,
+    pub(crate) menus: Vec<Menu>,
     links: Vec<Link>,
     /// The actions in the "More" menu.
     more: Vec<Link>,
@@ -44,7 +45,7 @@ pub(crate) struct Section {
 }
 
 pub(crate) enum Block {
-    Text(String),
+    Text(Prose),
     /// The text shown instead of an empty table.
     Empty(&'static str),
     /// A secret that is shown once.
@@ -59,12 +60,18 @@ pub(crate) enum Block {
     Table(Table),
     /// A table that is collapsed to this summary until the reader opens it.
     Collapsed(String, Table),
-    CollapsedForm(&'static str, Form),
     Chart(Chart),
     Form(Form),
 }
 
-/// A link that selects the period of a chart.
+/// A control in the heading that changes what the page shows.
+pub(crate) struct Menu {
+    pub(crate) label: String,
+    pub(crate) presets: Vec<Preset>,
+    pub(crate) form: Form,
+}
+
+/// A link that selects the period of a page or a chart.
 pub(crate) struct Preset {
     pub(crate) label: &'static str,
     pub(crate) url: Url,
@@ -266,7 +273,7 @@ impl Section {
 
 impl Block {
     pub(crate) fn text(text: impl AsRef<str>) -> Block {
-        Block::Text(readable(text.as_ref()))
+        Block::Text(Prose::plain(text.as_ref()))
     }
 
     /// Creates a checklist from the text and the command of each step. No step is marked as done.

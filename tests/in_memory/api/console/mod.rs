@@ -8,6 +8,7 @@ mod navigation;
 mod overview;
 mod owners;
 mod pages;
+mod prose;
 mod statements;
 
 use std::collections::BTreeMap;
@@ -46,6 +47,8 @@ struct Answer {
     target: String,
     status: u16,
     headers: HeaderMap,
+    body: String,
+    /// The body without the tags around dates, so that tests can look for whole sentences.
     text: String,
 }
 
@@ -163,8 +166,11 @@ impl Desk {
                 chunks.map(|chunk| chunk.expect("comes whole")).collect::<Vec<_>>().await.concat()
             }
         };
-        let (headers, text) = (response.headers.into_iter().collect(), String::from_utf8(bytes).expect("is text"));
-        Answer { target: target.to_owned(), status: response.status.as_u16(), headers, text }
+        let (headers, body) = (response.headers.into_iter().collect(), String::from_utf8(bytes).expect("is text"));
+        let mut parts = body.split("<span class=\"date\">");
+        let start = parts.next().unwrap_or_default().to_owned();
+        let text = parts.fold(start, |text, part| text + &part.replacen("</span>", "", 1));
+        Answer { target: target.to_owned(), status: response.status.as_u16(), headers, body, text }
     }
 
     async fn get(&self, target: &str) -> Answer {

@@ -71,7 +71,7 @@ async fn a_page_has_one_primary_action_and_a_menu_for_the_rest() {
 #[tokio::test]
 async fn rare_actions_are_not_highlighted() {
     let desk = Desk::new().await;
-    for (screen, action) in [("journal", "signed-position"), ("seats", "bind-seats"), ("usage", "true-up")] {
+    for (screen, action) in [("journal", "signed-position"), ("seats", "bind-seats")] {
         let page = desk.get(&format!("/ui/{screen}")).await;
         page.is(200, action);
         assert!(!page.text.contains("primary\" href"), "{screen}");
@@ -105,4 +105,12 @@ async fn a_pool_that_cannot_be_edited_needs_a_license_instead_of_a_quota() {
     let all = desk.read("attention").await;
     let item = all["items"].as_array().unwrap().iter().find(|item| item["name"] == "auto_generated_pool_forwarder");
     assert_eq!(item.map(|item| &item["remedy"]), Some(&json!("install_license")), "{all}");
+}
+
+#[tokio::test]
+async fn the_true_up_report_is_under_reports() {
+    let page = Desk::new().await.get("/ui/do/true-up").await;
+    let reports = between(&page.text, "<ul aria-label=\"Reports\"", "</ul>").next().unwrap();
+    assert!(reports.contains("href=\"/ui/do/true-up\" aria-current"), "{reports}");
+    page.is(200, "printable page, report.html");
 }

@@ -20,13 +20,16 @@ async fn an_owner_sees_their_pool_and_every_link_works() {
     {
         let page = desk.get(target).await;
         page.is(200, text);
-        assert!(!page.text.contains("web-1") && !page.text.contains("`view`"), "{}", page.text);
+        assert!(!page.text.contains("web-1") && !page.text.contains("<code>view</code>"), "{}", page.text);
         for link in between(&page.text, "href=\"/ui/", "\"").filter(|link| !link.starts_with("manual")) {
             let link = unescape(link);
             desk.get(&format!("/ui/{}", link.split('#').next().unwrap_or_default())).await.is(200, "");
         }
     }
     assert!(desk.get("/ui/pool?name=shop").await.text.to_lowercase().contains("over quota"));
+    // The other pool has used 3 GB, so this one has a quarter of the volume.
+    desk.api("POST", "usage", json!({"slave": "shop-1", "sequence": 2, "rows": [{"bytes": (1 << 30) - 2_048}]})).await;
+    desk.get("/ui/statement?cost=100").await.is(200, "25.00</bdi><small><bdi>Your pools&#39; share of 100.00");
     for target in ["/ui/pool?name=web", "/ui/slave?name=web-1", "/ui/do/edit-pool?name=shop"] {
         desk.get(target).await.is(403, "");
     }

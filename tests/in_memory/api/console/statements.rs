@@ -6,7 +6,7 @@ use quartermaster_core::domain::command::Command;
 use serde_json::json;
 
 use super::super::fixture::{BEGIN, stamp};
-use super::{Desk, encode};
+use super::{Desk, between, encode};
 
 /// Pool `web` has used 3 GB on the first day, and another pool 1 GB on the second.
 async fn after_two_days() -> Desk {
@@ -98,4 +98,37 @@ async fn the_statement_opens_on_last_month_once_that_has_data() {
     desk.cluster.in_memory.set_time(stamp(BEGIN + 10 * 86_400_000));
     desk.sign_in("admin").await;
     desk.get("/ui/statement").await.is(200, "from 2026-11-01 to 2026-11-30");
+}
+
+#[tokio::test]
+async fn a_statement_begins_with_its_totals() {
+    let desk = after_two_days().await;
+    for (query, expected) in [
+        ("period=this-month", &["4 GB", "0.25"][..]),
+        ("period=this-month&cost=2000", &["2,000.00", "4 GB", "0.25"]),
+        ("period=this-month&cost=0.01&for=by:index", &["0.01", "4 GB"]),
+        ("period=this-month&cost=7&for=type:review", &["7.00", "0.25"]),
+        ("period=last-quarter&cost=7", &["7.00", "Not split", "No data", "No data"]),
+    ] {
+        let page = desk.get(&format!("/ui/statement?{query}")).await;
+        let first = between(&page.text, "<section", "</section>").next().unwrap();
+        assert_eq!(between(first, "<bdi>", "<").collect::<Vec<_>>(), expected, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn the_period_is_in_the_heading_and_caveats_follow_the_result() {
+    let desk = after_two_days().await;
+    for (screen, result) in [("statement", "Total volume"), ("renewals", "Expiring licenses")] {
+        let page = desk.get(&format!("/ui/{screen}?period=last-quarter")).await;
+        let order = ["2026-07-01 to 2026-09-30", "Period: Last quarter", "<section", result, "only partly covered"];
+        assert!(order.map(|text| page.text.find(text).expect(text)).is_sorted(), "{}", page.text);
+    }
+}
+
+#[tokio::test]
+async fn correcting_a_cost_keeps_the_period() {
+    let page = after_two_days().await.get("/ui/statement?period=last-quarter&cost=much").await;
+    let form = between(&page.text, "class=\"filter\"", "</form>").next().unwrap();
+    assert!(form.contains("name=\"period\" value=\"last-quarter\""), "{form}");
 }
