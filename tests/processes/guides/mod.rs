@@ -3,6 +3,7 @@
 mod procedures;
 mod steps;
 mod terminal;
+mod year;
 
 use std::collections::BTreeSet;
 use std::fs;

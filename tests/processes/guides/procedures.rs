@@ -10,7 +10,7 @@ use crate::harness::node::BINARY;
 use crate::harness::{ADMIN, Cluster};
 
 /// Returns the first fenced block of a page that contains `text`, without the line that names its language.
-fn block(page: &str, text: &str) -> String {
+pub(super) fn block(page: &str, text: &str) -> String {
     let page = read(page);
     let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(text)).expect(text);
     block.split_once('\n').expect("a block has several lines").1.to_owned()

@@ -1,0 +1,46 @@
+//! Reads crontab lines from the manual, and turns their output into mails that are the same in every run.
+
+use crate::guides::procedures::block;
+
+/// Returns the command of the page's crontab line that contains `text`, as cron passes it to the shell.
+pub(super) fn command(page: &str, text: &str) -> String {
+    let page = crate::guides::read(page);
+    // This matches the lines that run at a fixed minute, every hour or every day.
+    let mut commands = page.lines().filter_map(|line| match line.trim().splitn(6, ' ').collect::<Vec<_>>()[..] {
+        [minute, _hour, "*", "*", "*", command] if minute.parse::<u8>().is_ok() => Some(command),
+        _ => None,
+    });
+    let command = commands.find(|command| command.contains(text)).expect(text);
+
+    assert!(!command.replace(r"\%", "").contains('%'), "cron ends a command at an unescaped %: {command}");
+    command.replace(r"\%", "%")
+}
+
+/// Returns the names and the texts of the scripts that the manual installs in `/usr/local/bin`.
+pub(super) fn scripts() -> [(&'static str, String); 3] {
+    [
+        ("check_quartermaster", block(super::CHECK_PAGE, "exec quartermaster status --check")),
+        ("check_quartermaster_changes", block(super::CHECK_PAGE, "last=")),
+        ("report_backups", block(super::REPORT_PAGE, "# Usage: report_backups")),
+    ]
+}
+
+/// Replaces the ids of licenses and keys, which are random, and the minutes of the hours in which jobs run, which
+/// depend on the machine's speed.
+pub(super) fn mask(output: &str) -> String {
+    let job_hours = [super::NIGHT, super::EVENING].map(|hour| format!(" {hour:02}:"));
+
+    let mut masked = String::new();
+    for piece in output.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
+        let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
+        if word.len() >= 8 && word.chars().all(|c| c.is_ascii_hexdigit()) {
+            masked.push_str("<id>");
+        } else if job_hours.iter().any(|hour| masked.ends_with(hour)) {
+            masked.push_str("xx");
+        } else {
+            masked.push_str(word);
+        }
+        masked.push_str(&piece[word.len()..]);
+    }
+    masked
+}
