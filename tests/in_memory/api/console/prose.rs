@@ -19,9 +19,9 @@ async fn errors_show_code_without_backticks() {
     let desk = Desk::new().await;
     desk.get("/ui/statement?from=2026-11-22&to=2026-11-01").await.is(400, "later than <code>to</code>");
 
-    let form = desk.get("/ui/do/create-pool").await;
-    for (quota, shown) in [("<b>docs/a.md", "<code>&#60;b&#62;docs/a.md</code>"), ("a`b", "`a`b`")] {
-        desk.send(&form, &[("name", "new"), ("quota", quota)]).await.is(400, shown);
+    let form = desk.get("/ui/do/bind-seats").await;
+    for (spare, shown) in [("<b>docs/a.md", "<code>&#60;b&#62;docs/a.md</code>"), ("a`b", "`a`b`")] {
+        desk.send(&form, &[("type", "x"), ("source", "x"), ("feature", "x"), ("spare", spare)]).await.is(400, shown);
     }
 }
 

@@ -112,7 +112,8 @@ async fn a_statement_begins_with_its_totals() {
     ] {
         let page = desk.get(&format!("/ui/statement?{query}")).await;
         let first = between(&page.text, "<section", "</section>").next().unwrap();
-        assert_eq!(between(first, "<bdi>", "<").collect::<Vec<_>>(), expected, "{query}");
+        let values = between(first, "<dd>", "</dd>").flat_map(|value| between(value, "<bdi>", "<"));
+        assert_eq!(values.collect::<Vec<_>>(), expected, "{query}");
     }
 }
 
