@@ -123,6 +123,13 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
 
     let mut items = answer.items;
     items.retain(|item| lists_all || !is_note(item));
+    for item in items.iter_mut().filter(|item| item.kind == "license_expiring") {
+        // The cluster cannot know that a license is meant to lapse, or that its renewal is meant to be smaller.
+        if let Some(id) = item.name.as_deref().and_then(|id| id.get(..MIN_ID_CHARS)) {
+            item.next_step += &format!("; if the drop is intended, add `--ignore license_expiring:{id}` to this check");
+        }
+    }
+
     let (listed, omitted) = items.split_at(if lists_all { items.len() } else { items.len().min(MAX_LISTED) });
     let mut lines = attention_lines(listed, answer.now, true);
     lines.extend(omitted_lines(omitted.iter().map(|item| item.summarizes.unwrap_or(1)).sum()));
