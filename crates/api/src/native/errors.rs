@@ -75,6 +75,11 @@ pub(super) fn response(head: &Head, error: &ApiError) -> Response {
     finish_error_response(head, error, render(error_message(head, error)))
 }
 
+/// Returns the message that the response for an error would have.
+pub(super) fn message_of(head: &Head, error: &ApiError) -> String {
+    error_message(head, error).message
+}
+
 /// Returns the response to a lack of licensed accounts if an expiry has caused it, or else the error unchanged. The
 /// refusal itself is stored in the journal, and has only the numbers.
 pub(super) async fn with_expired_license(call: &Call, error: ApiError) -> Result<Response, ApiError> {

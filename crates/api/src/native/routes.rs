@@ -222,7 +222,7 @@ pub static ROUTES: &[Route] = &[
     async_route("POST", "/api/v1/license-warnings", INSTALL_LICENSES, |call| Box::pin(license::warnings::get(call)))
         .operation("getLicenseWarnings", "Show the warnings about installing several licenses, without installing them")
         .read_only()
-        .query(&[SHOWS_REPLACED])
+        .query(&[REPLAY, INSTEAD_OF, SHOWS_REPLACED])
         .request(one::<schema::LicenseWarningsQuery>())
         .response(one::<schema::LicenseWarnings>()),
     sync_route("GET", "/api/v1/license-use", VIEW, license::list_use)

@@ -96,6 +96,20 @@ pub struct LicenseWarnings {
     pub added: Vec<String>,
     /// The warnings that remain once all of them are added.
     pub warnings: Vec<String>,
+    /// The licenses that would be refused. Nodes older than 0.10 do not list them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<RefusedLicense>,
+}
+
+/// A planned license that cannot be installed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct RefusedLicense {
+    /// The license's position in the request, starting at 0.
+    pub index: usize,
+    /// The reason for the refusal.
+    pub message: String,
 }
 
 /// The use and the limit of something that is licensed.

@@ -113,11 +113,14 @@ fn one_key(state: &State, id: &str, status: StatusCode) -> Result {
 
 pub(in crate::native) async fn trust_key(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewKey>().await?;
-    let public =
-        PublicKey::parse(&request.public_key).map_err(|error| bad_body(format!("invalid public key: {error}")))?;
+    let public = parse_key(&request.public_key)?;
     let id = public.id();
     let reply = call.submit(Command::TrustKey(public.trusted(request.label.into())), &body).await?;
     one_key(&reply.view.state, &id, StatusCode::CREATED)
+}
+
+fn parse_key(text: &str) -> Result<PublicKey> {
+    PublicKey::parse(text).map_err(|error| bad_body(format!("invalid public key: {error}")))
 }
 
 fn id_in_path(call: &Call) -> Result<LicenseId> {

@@ -2,24 +2,26 @@
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
+use std::sync::Arc;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::license::LicenseId;
 use quartermaster_core::domain::license::in_force::product_of;
+use quartermaster_core::domain::license::{LicenseId, outlook};
 use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::license::timeline::{Baseline, Comparison, distant_expiry};
+use quartermaster_presentation::credentials::OWN_KEY_LABEL;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::counted;
 
-use super::{Result, bad_body, parse_ids};
+use super::{Result, bad_body, parse_ids, parse_key};
 use crate::Call;
 use crate::error::ApiError;
-use crate::native::schema;
+use crate::native::{errors, schema};
 use crate::response::Response;
 use crate::submit::{Preview, decide, latest_view};
 
@@ -29,6 +31,8 @@ const MAX_PER_KIND: usize = 4;
 const MAX_WARNING_BYTES: usize = 1_500;
 /// Maximum number of licenses that are judged together.
 const MAX_PLANNED_LICENSES: usize = 100;
+/// Maximum number of keys that are assumed to be trusted. A client needs one for each algorithm.
+const MAX_ASSUMED_KEYS: usize = 10;
 
 /// The consequences that begin at one time, each with its warning.
 type Period<'a> = Vec<(Consequence<'a>, String)>;
@@ -36,6 +40,10 @@ type Period<'a> = Vec<(Consequence<'a>, String)>;
 /// Adds the warnings, if the request has changed licenses or is a dry run of such a change.
 pub(in crate::native) fn add(call: &Call, response: Response) -> Response {
     let Some(preview) = call.head.preview.get().filter(|preview| preview.changes_licenses) else { return response };
+    // The response of `get` has its warnings in the body.
+    if call.route.is_read_only {
+        return response;
+    }
 
     let named: Vec<LicenseId> = call.path_params.iter().flat_map(|ids| ids.split(',')).filter_map(from_hex).collect();
     warnings(call, preview, &named, 1).iter().fold(response, |response, text| response.with_warning(text))
@@ -43,15 +51,28 @@ pub(in crate::native) fn add(call: &Call, response: Response) -> Response {
 
 /// Returns the warnings about installing several licenses, as if that were one change.
 pub(in crate::native) async fn get(call: &mut Call) -> Result {
-    let (schema::LicenseWarningsQuery { licenses }, _) = call.json().await?;
+    let (schema::LicenseWarningsQuery { licenses, assumed_keys }, _) = call.json().await?;
     if licenses.len() > MAX_PLANNED_LICENSES {
         return Err(bad_body(format!("at most {MAX_PLANNED_LICENSES} licenses can be judged together")));
     }
+    if assumed_keys.len() > MAX_ASSUMED_KEYS {
+        return Err(bad_body(format!("at most {MAX_ASSUMED_KEYS} keys can be assumed")));
+    }
 
-    let before = latest_view(&call.cx, &call.head).await?;
+    // Only this request's copy of the state trusts the assumed keys, and this route submits no command.
+    let mut before = latest_view(&call.cx, &call.head).await?;
+    for pem in &assumed_keys {
+        let key = parse_key(pem)?.trusted(OWN_KEY_LABEL.into());
+        if !before.state.licensing.keys.contains_key(&key.id) {
+            Arc::make_mut(&mut before.state).licensing.keys.insert(key.id.clone(), key);
+        }
+    }
+    call.view = Some(before.clone());
+
     let mut after = before.clone();
     let mut named = Vec::new();
-    for planned in &licenses {
+    let mut refused = Vec::new();
+    for (index, planned) in licenses.iter().enumerate() {
         let ids = parse_ids(planned.instead_of.iter().map(String::as_str))?;
         let replaced = (!ids.is_empty()).then(|| ids.clone());
         let result = call.read_license(&planned.document).await.and_then(|license| {
@@ -64,13 +85,18 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
             }
             Err(error @ ApiError::Unavailable(_)) => return Err(error),
             // A license that is refused does not keep the others from being installed.
-            Err(_) => {}
+            Err(error) => {
+                refused.push(schema::RefusedLicense { index, message: errors::message_of(&call.head, &error) });
+            }
         }
     }
 
     let added = only_in(&after.state, &before.state).map(|license| hex(&license.id)).collect();
-    let preview = Preview { before, after, starts: None, changes_licenses: true };
-    Ok(Response::ok(&schema::LicenseWarnings { added, warnings: warnings(call, &preview, &named, licenses.len()) }))
+    let starts = outlook::later_start(&before.state, &after.state);
+    // A dry run derives its changes and its replay from the stored preview.
+    let preview = call.head.preview.get_or_init(|| Box::new(Preview { before, after, starts, changes_licenses: true }));
+    let warnings = warnings(call, preview, &named, licenses.len());
+    Ok(Response::ok(&schema::LicenseWarnings { added, warnings, refused }))
 }
 
 /// Returns the warnings that the caller may see. The request removes the `named` licenses explicitly, and stands for
