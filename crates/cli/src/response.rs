@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_client::{Client, ClientError, Reply, Request};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -15,7 +15,10 @@ pub struct Response<T> {
 impl<T: DeserializeOwned> Response<T> {
     /// Sends `request`, and returns the response to it.
     pub(super) async fn to(request: Request, client: &Client) -> Result<Response<T>, ClientError> {
-        let reply = client.send(request).await?;
+        Response::from_reply(&client.send(request).await?)
+    }
+
+    pub(super) fn from_reply(reply: &Reply) -> Result<Response<T>, ClientError> {
         Ok(Response { body: reply.read()?, json: reply.json()? })
     }
 }

@@ -104,6 +104,18 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn send(&self, request: Request) -> Result<Reply, ClientError> {
+        let (reply, warnings) = self.send_for_warnings(request).await?;
+        if let Some(show_warning) = self.on_warning {
+            for warning in &warnings {
+                show_warning(warning);
+            }
+        }
+        Ok(reply)
+    }
+
+    /// Like [`Client::send`], but returns the node's warnings instead of showing them.
+    #[doc(hidden)]
+    pub async fn send_for_warnings(&self, request: Request) -> Result<(Reply, Vec<String>), ClientError> {
         let on_changes = if request.is_read() { None } else { self.on_changes };
         let request = if on_changes.is_some() { request.query("changes", true) } else { request };
         let DetailedReply { reply, warnings, .. } = self.deliver(request).await?;
@@ -111,12 +123,7 @@ impl Client {
         if let Some(show_changes) = on_changes {
             show_changes(&reply);
         }
-        if let Some(show_warning) = self.on_warning {
-            for warning in &warnings {
-                show_warning(warning);
-            }
-        }
-        Ok(reply)
+        Ok((reply, warnings))
     }
 
     /// Like [`Client::send`], but also returns details about the attempts.

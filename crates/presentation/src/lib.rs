@@ -14,6 +14,7 @@ pub mod csv;
 pub mod explanation;
 pub mod fields;
 pub mod health;
+pub mod issuing;
 pub mod license_grants;
 pub mod refusal_messages;
 pub mod settings;

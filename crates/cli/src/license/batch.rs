@@ -5,15 +5,11 @@
 //! writes if exactly the predicted licenses were added.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 
 use quartermaster_client::types::{License, LicenseWarnings, LicenseWarningsQuery, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
 
 use crate::{Context, Response, print, warnings};
-
-/// The warnings of the single writes. They are global, because a client only takes a plain function to show them.
-static HELD_WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// The installations of one command. Dropping it prints the warnings, so a command that fails halfway shows them too.
 pub(super) struct Batch {
@@ -21,12 +17,15 @@ pub(super) struct Batch {
     is_dry_run: bool,
     prediction: Option<LicenseWarnings>,
     added: BTreeSet<String>,
+    /// The warnings of the single writes, or `None` if they are printed immediately.
+    held_warnings: Option<Vec<String>>,
 }
 
 impl Batch {
     pub(super) async fn begin(context: &Context, client: &Client, planned: Vec<PlannedLicense>) -> Batch {
         let is_dry_run = context.client.is_dry_run();
-        let mut batch = Batch { client: client.clone(), is_dry_run, prediction: None, added: BTreeSet::new() };
+        let mut batch =
+            Batch { client: client.clone(), is_dry_run, prediction: None, added: BTreeSet::new(), held_warnings: None };
         if planned.len() < 2 {
             return batch;
         }
@@ -35,12 +34,8 @@ impl Batch {
             return batch;
         }
 
-        // An older node lacks this route. Any other problem is left for the writes to report.
-        let request = Request::license_warnings(&LicenseWarningsQuery::new(planned)).query("shows_replaced", true);
-        batch.prediction = client.send(request).await.and_then(|reply| reply.read()).ok();
-        batch.client = client.clone().with_warnings(|text| {
-            HELD_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
-        });
+        batch.prediction = predict(client, &LicenseWarningsQuery::new(planned)).await;
+        batch.held_warnings = Some(Vec::new());
         batch
     }
 
@@ -50,15 +45,27 @@ impl Batch {
         if self.is_dry_run {
             request = request.query("dry_run", true);
         }
-        let license = Response::<License>::to(request.query("shows_replaced", true), &self.client).await?;
+        let (reply, texts) = self.client.send_for_warnings(request.query("shows_replaced", true)).await?;
+        match &mut self.held_warnings {
+            Some(held) => held.extend(texts),
+            None => texts.iter().for_each(|text| warnings::warn(text)),
+        }
+
+        let license = Response::<License>::from_reply(&reply)?;
         self.added.insert(license.id.clone());
         Ok(license)
     }
 }
 
+/// Asks a node to judge licenses. An older node cannot, and any other problem is left for the writes to report.
+pub(super) async fn predict(client: &Client, query: &LicenseWarningsQuery) -> Option<LicenseWarnings> {
+    let request = Request::license_warnings(query).query("shows_replaced", true);
+    client.send(request).await.and_then(|reply| reply.read()).ok()
+}
+
 impl Drop for Batch {
     fn drop(&mut self) {
-        let mut texts = std::mem::take(&mut *HELD_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut texts = self.held_warnings.take().unwrap_or_default();
         if let Some(prediction) = self.prediction.take()
             && BTreeSet::from_iter(prediction.added) == self.added
         {

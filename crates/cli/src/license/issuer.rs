@@ -5,6 +5,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use quartermaster_client::Client;
+use quartermaster_client::types::{LicenseWarningsQuery, PlannedLicense};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
@@ -12,8 +13,8 @@ use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey, SigningKey};
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
 use serde_json::{Value, json};
 
-use super::key;
-use crate::{Context, Exit, Failure, blocking, files};
+use super::{batch, key};
+use crate::{Context, Exit, Failure, blocking, files, warnings};
 
 /// A signing key.
 pub(super) struct Issuer {
@@ -123,6 +124,19 @@ impl Issuer {
             context.out.say(&format!("trusted key {}", self.public.id()));
         }
         Ok(())
+    }
+
+    /// Prints the warnings that a dry run of the license would get if the cluster already trusted the key.
+    pub(super) async fn warn_as_if_trusted(&self, client: &Client, license: PlannedLicense) {
+        let query = LicenseWarningsQuery { licenses: vec![license], assumed_keys: vec![self.public.to_pem()] };
+        let Some(prediction) = batch::predict(client, &query).await else { return };
+
+        for refusal in prediction.refused {
+            warnings::warn(&format!("the cluster would refuse the license: {}", refusal.message));
+        }
+        for text in prediction.warnings {
+            warnings::warn(&text);
+        }
     }
 
     pub(super) fn json(&self) -> Value {

@@ -2,37 +2,105 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_client::types::{License, LicenseState, Term};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::vendor::product;
+use quartermaster_types::api::{License, LicenseState, Term};
 
-use super::Import;
 use super::original::{Original, end_ms};
-use crate::Failure;
-use crate::license::issue::{STACK, check_not_for_program};
-use crate::print::{Kind, format_cell};
+use super::own::{STACK, check_not_for_program};
+use super::{Input, Obstacle, ObstacleKind, Outcome, Skipped, UnsignedLicense, name_and_id};
 
-const SOURCES_HINT: &str = "monitor the other servers as sources (docs/guides/sources.md)";
-
-/// What happens to one original.
-pub(super) struct Step<'a> {
-    pub(super) original: Original,
-    pub(super) copy: Option<&'a License>,
-    /// The license to install, or `None` if the copy stays as it is.
-    pub(super) new: Option<License>,
-    pub(super) replaced: Vec<&'a License>,
+/// The user's decisions about the obstacles of a plan.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Choices {
+    /// True to keep installed licenses that look like the new ones, so that both count.
+    pub add: bool,
+    /// The ids of the installed licenses to replace.
+    pub instead_of: Vec<String>,
+    /// True to accept that an Immuta license limits the accounts of this cluster.
+    pub limit_accounts: bool,
 }
 
-pub(super) struct Plan<'a> {
-    pub(super) steps: Vec<Step<'a>>,
+/// What happens to one original.
+pub struct Step<'a> {
+    pub original: Original,
+    pub copy: Option<&'a License>,
+    /// The license to install, or `None` if the copy stays as it is.
+    pub new: Option<License>,
+    pub replaced: Vec<&'a License>,
+}
+
+pub struct Plan<'a> {
+    pub steps: Vec<Step<'a>>,
     /// The signed licenses that are neither a copy of an original nor replaced by one.
     unmatched: Vec<&'a License>,
+    /// The formats for which an input lists all licenses of a server.
+    listed_formats: Vec<&'static str>,
+}
+
+impl Step<'_> {
+    pub fn outcome(&self) -> Outcome {
+        match (&self.new, &*self.replaced) {
+            (None, _) if self.original.terms.skip.is_some() => Outcome::Skipped,
+            (None, _) => Outcome::Unchanged,
+            (Some(_), []) => Outcome::Created,
+            (Some(_), _) => Outcome::Replaced,
+        }
+    }
+
+    pub fn skipped(&self) -> Option<Skipped> {
+        let Original { file, terms, .. } = &self.original;
+        terms.skip.map(|reason| Skipped::new(file, terms, reason))
+    }
+
+    pub fn unsigned(&self) -> UnsignedLicense {
+        let replaced = self.replaced.iter().map(|old| old.id.clone()).collect();
+        UnsignedLicense { replaced, ..self.original.unsigned(self.copy) }
+    }
+
+    /// Returns the ways in which the copy may differ from its original.
+    pub fn notes(&self) -> Vec<String> {
+        let terms = &self.original.terms;
+        let mut notes = Vec::new();
+        if let Some(license) = self.new.as_ref().or(self.copy)
+            && terms.hides_expiry()
+        {
+            let effect = match (license.expires, self.copy) {
+                (None, _) => "never expires",
+                (Some(_), Some(_)) => "keeps its own",
+                (Some(_), None) => "counts the period from today",
+            };
+            let advice =
+                if terms.format == Format::Nuix { "; Nuix shows it only to a request with a token" } else { "" };
+            notes.push(format!("the expiry of {} is unknown, so the copy {effect}{advice}", terms.name));
+        }
+        notes.extend(terms.notes.iter().map(|note| format!("{}: {note}", terms.name)));
+        notes
+    }
 }
 
 impl<'a> Plan<'a> {
-    /// Pairs each original with its installed copy, if it has one. `files` has the originals of each input.
-    pub(super) fn new(files: Vec<Vec<Original>>, installed: &'a [License]) -> Result<Plan<'a>, Failure> {
+    /// Pairs each original with its installed copy, if it has one. Adds the licenses that get no step to `skipped`.
+    pub fn new(
+        inputs: &[Input],
+        installed: &'a [License],
+        now: Moment,
+        skipped: &mut Vec<Skipped>,
+    ) -> Result<Plan<'a>, Obstacle> {
+        let mut files = Vec::new();
+        let mut listed_formats = Vec::new();
+        for input in inputs {
+            let skipped_before = skipped.len();
+            files.push(input.originals(now, skipped)?);
+            // The installed copy is still needed until a license that has not begun replaces it.
+            if skipped[skipped_before..].iter().all(|license| license.starts.is_none()) {
+                listed_formats.extend(input.document.lists_all.map(format_name));
+            }
+        }
+
         let step = |original| Step { original, copy: None, new: None, replaced: Vec::new() };
         let mut steps: Vec<Step<'a>> = distinct(files, installed)?.into_iter().map(step).collect();
         let mut unmatched: Vec<&License> = installed.iter().filter(|license| license.key.is_some()).collect();
@@ -62,23 +130,26 @@ impl<'a> Plan<'a> {
                 step.new = Some(new);
             }
         }
-        Ok(Plan { steps, unmatched })
+        Ok(Plan { steps, unmatched, listed_formats })
     }
 
-    pub(super) fn changes(&self) -> impl Iterator<Item = &Step<'a>> {
+    pub fn changes(&self) -> impl Iterator<Item = &Step<'a>> {
         self.steps.iter().filter(|step| step.new.is_some())
     }
 
-    /// Returns the valid licenses that no input has or replaces.
-    pub(super) fn leftovers(&self) -> impl Iterator<Item = &License> {
+    /// Returns the valid licenses that a server's list lacks. They are not removed, because they may belong to another
+    /// server.
+    pub fn leftovers(&self) -> impl Iterator<Item = &License> {
         let replaced: BTreeSet<&String> =
             self.steps.iter().flat_map(|step| &step.replaced).map(|old| &old.id).collect();
         let valid = self.unmatched.iter().copied().filter(|license| license.state == LicenseState::Valid);
-        valid.filter(move |license| !replaced.contains(&license.id))
+        valid.filter(move |license| {
+            !replaced.contains(&license.id) && self.listed_formats.contains(&license.format.as_str())
+        })
     }
 
-    /// Lets the most similar new copy replace a license that `--instead-of` names.
-    pub(super) fn replace(&mut self, id: &str) -> Result<(), Failure> {
+    /// Lets the most similar new copy replace a license that the user has named.
+    fn replace(&mut self, id: &str) -> Result<(), Obstacle> {
         let Some(index) = self.unmatched.iter().position(|license| license.id == id) else { return Ok(()) };
         let old = self.unmatched.remove(index);
 
@@ -88,8 +159,8 @@ impl<'a> Plan<'a> {
             (!leaves_gap(&original.license, old), original.resembles(old), replaced.is_empty())
         };
         let Some(step) = fitting.max_by_key(rank) else {
-            return Err(Failure::usage(format!("no new license in the input can replace {}", name_and_id(old)))
-                .hint(format!("to remove it, run: quartermaster license remove {}", short_id(old))));
+            let message = format!("no new license in the input can replace {}", name_and_id(old));
+            return Err(Obstacle::new(ObstacleKind::NoSuccessor { id: old.id.clone() }, message));
         };
         step.replaced.push(old);
 
@@ -102,28 +173,26 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    /// Returns every problem that the user has to decide or repair before anything is written.
-    pub(super) fn check(
-        &mut self,
-        options: &Import,
-        named: &[String],
-        installed: &[License],
-        rules: u32,
-    ) -> Vec<Failure> {
+    /// Applies the user's choices, and returns the obstacles that remain. The plan can be carried out if there are none.
+    pub fn decide(&mut self, choices: &Choices, installed: &[License], rules: u32) -> Result<Vec<Obstacle>, Obstacle> {
+        for id in &choices.instead_of {
+            self.replace(id)?;
+        }
+
         // People also type in one license for the sum of several.
         let quotas = self.steps.iter().filter_map(|step| current_quota(&step.original.license));
         let total_quota = quotas.fold(0, u64::saturating_add);
 
-        let mut problems = Vec::new();
+        let mut obstacles = Vec::new();
         for step in &mut self.steps {
             let Some(new) = &step.new else { continue };
             let original = &step.original;
 
             if original.is_exclusive() {
                 step.replaced.extend(self.unmatched.iter().filter(|other| other.format == new.format));
-                let unnamed = step.replaced.iter().find(|old| !named.contains(&old.id));
-                problems.extend(unnamed.and_then(|old| check_successor(original, new, old).err()));
-            } else if !options.add {
+                let unnamed = step.replaced.iter().find(|old| !choices.instead_of.contains(&old.id));
+                obstacles.extend(unnamed.and_then(|old| check_successor(original, new, old).err()));
+            } else if !choices.add {
                 let counting = self.unmatched.iter().filter(|other| other.state != LicenseState::Expired);
                 let is_retyped = |other: &License| {
                     original.resembles(other)
@@ -131,16 +200,16 @@ impl<'a> Plan<'a> {
                 };
                 let mut doubles =
                     counting.filter(|other| original.has_copy(other) || (step.copy.is_none() && is_retyped(other)));
-                problems.extend(doubles.next().map(|other| possible_double(original, other)));
+                obstacles.extend(doubles.next().map(|other| possible_double(original, other)));
             }
 
-            problems.extend(step.replaced.iter().filter_map(|old| check_replacement(original, new, old, rules).err()));
+            obstacles.extend(step.replaced.iter().filter_map(|old| check_replacement(original, new, old, rules).err()));
             if let Some(Term::Seats { seats, .. }) = new.terms.first() {
-                problems.extend(check_not_for_program(seats, installed).err());
+                obstacles.extend(check_not_for_program(seats, installed).err());
             }
         }
 
-        if !options.limit_accounts
+        if !choices.limit_accounts
             && let Some(step) = self.changes().find(|step| step.original.terms.format == Format::Immuta)
         {
             let message = format!(
@@ -148,18 +217,17 @@ impl<'a> Plan<'a> {
                  ordinary account can be created, and with hardExpiration, its expiry locks them all out",
                 step.original.describe()
             );
-            problems
-                .push(Failure::refused(message).hint("add --limit-accounts to accept that, or leave out this input"));
+            obstacles.push(Obstacle::new(ObstacleKind::AccountLimit, message));
         }
 
         // If several copies take the place of one license, that license goes last, so the total never dips.
         self.steps.sort_by_key(|step| !step.replaced.is_empty());
-        problems
+        Ok(obstacles)
     }
 }
 
 /// Combines the originals that several inputs describe. The entries of one list are different licenses.
-fn distinct(files: Vec<Vec<Original>>, installed: &[License]) -> Result<Vec<Original>, Failure> {
+fn distinct(files: Vec<Vec<Original>>, installed: &[License]) -> Result<Vec<Original>, Obstacle> {
     let mut all: Vec<Original> = Vec::new();
     for originals in files {
         let mut earlier: BTreeSet<usize> = (0..all.len()).collect();
@@ -197,27 +265,27 @@ fn repeats(one: &Original, other: &Original) -> bool {
         && one.agrees_with(license)
 }
 
-fn check_consistent(original: &Original, all: &[Original], earlier: &BTreeSet<usize>) -> Result<(), Failure> {
+fn check_consistent(original: &Original, all: &[Original], earlier: &BTreeSet<usize>) -> Result<(), Obstacle> {
     let format = original.terms.format;
     for (index, other) in all.iter().enumerate().filter(|(_, other)| other.terms.format == format) {
         let both = || format!("{} and {}", other.describe(), original.describe());
         if original.is_exclusive() {
             let message = format!("a cluster holds one {} license, but {} are two", product(format), both());
-            return Err(Failure::refused(message).hint(format!("pass one of them, and {SOURCES_HINT}")));
+            return Err(Obstacle::new(ObstacleKind::TwoServers, message));
         }
         if earlier.contains(&index)
             && original.has_copy(&other.license)
             && original.license.state == other.license.state
         {
             let message = format!("{} are the same license with different terms", both());
-            return Err(Failure::refused(message).hint("pass only the newer one"));
+            return Err(Obstacle::new(ObstacleKind::Contradiction, message));
         }
     }
     Ok(())
 }
 
 /// Refuses to replace a product's only license with one that may belong to another server.
-fn check_successor(original: &Original, new: &License, old: &License) -> Result<(), Failure> {
+fn check_successor(original: &Original, new: &License, old: &License) -> Result<(), Obstacle> {
     let difference = if old.owner != new.owner {
         "has another owner"
     } else if end_ms(old) > end_ms(new) {
@@ -225,30 +293,26 @@ fn check_successor(original: &Original, new: &License, old: &License) -> Result<
     } else {
         return Ok(());
     };
-    Err(Failure::refused(format!("{} would replace {}, which {difference}", original.describe(), name_and_id(old)))
-        .hint(format!("add --instead-of {} to replace it, or {SOURCES_HINT}", short_id(old))))
+    let message = format!("{} would replace {}, which {difference}", original.describe(), name_and_id(old));
+    Err(Obstacle::new(ObstacleKind::OtherServer { id: old.id.clone() }, message))
 }
 
-fn possible_double(original: &Original, other: &License) -> Failure {
+fn possible_double(original: &Original, other: &License) -> Obstacle {
     let message =
         format!("{} may already be installed as {}, and would count twice", original.describe(), name_and_id(other));
-    let when = if leaves_gap(&original.license, other) { "once the new one has begun, " } else { "" };
-    Failure::refused(message).hint(format!(
-        "for a renewal or another purchase, use --add; otherwise, {when}replace it with --instead-of {}",
-        short_id(other)
-    ))
+    let can_replace_now = !leaves_gap(&original.license, other);
+    Obstacle::new(ObstacleKind::PossibleDouble { id: other.id.clone(), can_replace_now }, message)
 }
 
-fn check_replacement(original: &Original, new: &License, old: &License, rules: u32) -> Result<(), Failure> {
+fn check_replacement(original: &Original, new: &License, old: &License, rules: u32) -> Result<(), Obstacle> {
     let message = format!("{} cannot replace {}", original.describe(), name_and_id(old));
     if leaves_gap(new, old) {
-        return Err(Failure::refused(format!("{message} before it has begun")).hint("use --add to keep both"));
+        return Err(Obstacle::new(ObstacleKind::Gap, format!("{message} before it has begun")));
     }
 
     let is_inactive = new.id == old.id || new.state == LicenseState::NotYetValid;
     if !rules.replaces_licenses() || (is_inactive && !rules.replaces_inactive_licenses()) {
-        return Err(Failure::refused(format!("{message} until the cluster is upgraded"))
-            .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
+        return Err(Obstacle::new(ObstacleKind::OldCluster, format!("{message} until the cluster is upgraded")));
     }
     Ok(())
 }
@@ -261,12 +325,4 @@ fn current_quota(license: &License) -> Option<u64> {
 
 fn leaves_gap(new: &License, old: &License) -> bool {
     new.state == LicenseState::NotYetValid && old.state == LicenseState::Valid
-}
-
-pub(super) fn short_id(license: &License) -> String {
-    format_cell(&license.id, Kind::Short)
-}
-
-pub(super) fn name_and_id(license: &License) -> String {
-    format!("{} ({})", license.display_name(), short_id(license))
 }

@@ -1,29 +1,20 @@
 //! `license issue --from`: records the licenses that a site has bought from other vendors.
 //!
-//! An *original* is a vendor's license, as a file or a response describes it. Its *copy* has the same terms, and is
-//! signed with the operator's key. [`document`] and [`terms`] read the originals, and [`plan`] compares them with the
-//! installed licenses. Only then is anything written. Each copy takes one write, so a repeated run completes one that
-//! was interrupted.
-
-mod atom;
-mod document;
-mod original;
-mod plan;
-mod terms;
+//! Nothing is written until the whole [`Plan`] is free of obstacles. Each copy takes one write, so a repeated run
+//! completes one that was interrupted.
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use document::Document;
-use original::Original;
-use plan::{Plan, Step, name_and_id, short_id};
-use quartermaster_client::types::{License, LicenseState, PlannedLicense};
+use quartermaster_client::types::{License, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::license::{Format, MAX_LICENSES};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
+use quartermaster_presentation::issuing::{
+    Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, Step, name_and_id, short_id,
+};
+use serde::Serialize;
 use serde_json::{Value, json};
-use terms::Terms;
 
 use super::batch::Batch;
 use super::install_request;
@@ -35,6 +26,7 @@ use crate::{Context, Failure, files, labels, times, warnings};
 
 /// Maximum size of an input. Splunk's Atom feed takes about 5 KB for each license.
 const MAX_INPUT_BYTES: usize = 16 << 20;
+const SOURCES_HINT: &str = "monitor the other servers as sources (docs/guides/sources.md)";
 
 #[derive(Debug, Args)]
 pub(super) struct Import {
@@ -52,32 +44,46 @@ pub(super) struct Import {
     limit_accounts: bool,
 }
 
+/// The result for one license of an input.
+#[derive(Serialize)]
+struct Item {
+    action: Outcome,
+    label: String,
+    file: String,
+    format: &'static str,
+    /// The copy as the node has sent it. It is null if there is none, or if a dry run cannot be sent.
+    license: Value,
+    replaced: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+}
+
 impl Import {
     pub(super) async fn run(self, context: &Context, keys: Vec<PathBuf>) -> Result<(), Failure> {
-        let mut inputs = self.from.iter().map(|path| read(path)).collect::<Result<Vec<_>, Failure>>()?;
+        let inputs = self.from.iter().map(|path| read(path)).collect::<Result<Vec<_>, Failure>>()?;
         let client = context.client.connect()?;
         let _lock = if keys.is_empty() && !context.client.is_dry_run() { Some(lock_config_dir().await?) } else { None };
         let cluster = client.cluster().await?;
         let installed = client.licenses().await?;
 
-        let mut items = Vec::new();
-        let now = Moment(cluster.time.millis());
-        let files = inputs.iter_mut().map(|(file, document)| originals(file, document, now, &mut items));
-        let mut plan = Plan::new(files.collect::<Result<_, Failure>>()?, &installed)?;
-        let named = self.replace_named(&mut plan, &installed)?;
-        fail_with(plan.check(&self, &named, &installed, cluster.rules))?;
+        let mut skipped = Vec::new();
+        let plan = Plan::new(&inputs, &installed, Moment(cluster.time.millis()), &mut skipped);
+        let mut items: Vec<Item> = skipped.into_iter().map(skip).collect();
+        let mut plan = plan?;
+        let choices = self.choices(&plan, &installed)?;
+        fail_with(plan.decide(&choices, &installed, cluster.rules)?.into_iter().map(Failure::from).collect())?;
 
-        let algorithms = plan.changes().map(|step| step.original.algorithm());
+        let algorithms = plan.changes().map(|step| step.unsigned().algorithm());
         let issuers = Issuer::load_all(&client, keys, algorithms.collect()).await?;
         prepare(context, &client, &plan, &issuers).await?;
 
         let copies = plan.changes().map(|step| signed(step, &issuers)).collect::<Result<_, Failure>>()?;
         let mut batch = Batch::begin(context, &client, copies).await;
         for step in &plan.steps {
-            items.push(carry_out(context, &mut batch, step, &issuers).await?);
+            items.push(carry_out(context, &client, &mut batch, step, &issuers).await?);
         }
         drop(batch);
-        warn_of_leftovers(&plan, &inputs);
+        warn_of_leftovers(&plan);
         if plan.changes().next().is_some() {
             say("note: the vendors' signatures are not checked, and a copy licenses none of the vendors' products");
         }
@@ -86,8 +92,8 @@ impl Import {
         print_items(context, &output, &items)
     }
 
-    /// Applies `--instead-of`, and returns the ids of the licenses that it names.
-    fn replace_named(&self, plan: &mut Plan<'_>, installed: &[License]) -> Result<Vec<String>, Failure> {
+    /// Returns the decisions that the flags express.
+    fn choices(&self, plan: &Plan<'_>, installed: &[License]) -> Result<Choices, Failure> {
         let mut named = Vec::new();
         for name in &self.instead_of {
             let id = labels::license_among(installed, name)?;
@@ -95,57 +101,50 @@ impl Import {
             if installed.iter().all(|license| license.id != id) && plan.changes().next().is_some() {
                 return Err(Failure::usage(format!("license {name} not found")).hint("see quartermaster license list"));
             }
-            plan.replace(&id)?;
             named.push(id);
         }
-        Ok(named)
+        Ok(Choices { add: self.add, instead_of: named, limit_accounts: self.limit_accounts })
     }
 }
 
-/// Returns the name of an input, and its licenses.
-fn read(path: &Path) -> Result<(String, Document), Failure> {
-    let file = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
-    let document = document::parse(&files::read_text(path, MAX_INPUT_BYTES)?).map_err(|cause| {
-        Failure::usage(format!("{file}: {cause}"))
-            .hint("quartermaster license issue --help lists each vendor's request")
-    })?;
-
-    if document.licenses.len() > MAX_LICENSES {
-        return Err(Failure::usage(format!("{file}: more than {MAX_LICENSES} licenses")));
+/// Adds the exit code and the flags or commands that resolve an obstacle.
+impl From<Obstacle> for Failure {
+    fn from(Obstacle { kind, message }: Obstacle) -> Failure {
+        let hint = match kind {
+            ObstacleKind::InvalidTerms => return Failure::usage(message),
+            ObstacleKind::UnknownInput => {
+                return Failure::usage(message).hint("quartermaster license issue --help lists each vendor's request");
+            }
+            ObstacleKind::NoSuccessor { id } => {
+                return Failure::usage(message)
+                    .hint(format!("to remove it, run: quartermaster license remove {}", short_id(&id)));
+            }
+            ObstacleKind::TwoServers => format!("pass one of them, and {SOURCES_HINT}"),
+            ObstacleKind::Contradiction => "pass only the newer one".to_owned(),
+            ObstacleKind::Gap => "use --add to keep both".to_owned(),
+            ObstacleKind::OldCluster => "see the progress of the upgrade: quartermaster cluster upgrade".to_owned(),
+            ObstacleKind::ProgramSeats => "ask the vendor for more seats, or choose another type name".to_owned(),
+            ObstacleKind::OtherServer { id } => {
+                format!("add --instead-of {} to replace it, or {SOURCES_HINT}", short_id(&id))
+            }
+            ObstacleKind::PossibleDouble { id, can_replace_now } => format!(
+                "for a renewal or another purchase, use --add; otherwise, {}replace it with --instead-of {}",
+                if can_replace_now { "" } else { "once the new one has begun, " },
+                short_id(&id)
+            ),
+            ObstacleKind::AccountLimit => "add --limit-accounts to accept that, or leave out this input".to_owned(),
+        };
+        Failure::refused(message).hint(hint)
     }
-    if document.licenses.is_empty() {
+}
+
+fn read(path: &Path) -> Result<Input, Failure> {
+    let file = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
+    let input = Input::parse(&file, &files::read_text(path, MAX_INPUT_BYTES)?)?;
+    if input.license_count() == 0 {
         warnings::warn(&format!("{file} lists no licenses"));
     }
-    Ok((file, document))
-}
-
-/// Returns the licenses of an input that can be copied, and adds an item to `skipped` for each of the others.
-fn originals(
-    file: &str,
-    document: &mut Document,
-    now: Moment,
-    skipped: &mut Vec<Value>,
-) -> Result<Vec<Original>, Failure> {
-    let mut originals = Vec::new();
-    for license in &document.licenses {
-        let terms = Terms::read(license, now)
-            .map_err(|error| Failure::usage(format!("{} in {file}: {error}", terms::name(license))))?;
-        if let Some(reason) = terms.skip {
-            skipped.push(skip(file, &terms, reason));
-            continue;
-        }
-
-        let original = Original::new(file, terms, now)?;
-        if original.is_exclusive() && original.license.state == LicenseState::NotYetValid {
-            let reason = format!("it has not begun; run this again from {}", times::minutes(original.license.starts));
-            skipped.push(skip(file, &original.terms, &reason));
-            // The installed copy is still needed until this license replaces it.
-            document.lists_all = None;
-        } else {
-            originals.push(original);
-        }
-    }
-    Ok(originals)
+    Ok(input)
 }
 
 /// Makes the cluster trust the keys, and lets it check every copy, which it can only do with a trusted key.
@@ -169,13 +168,13 @@ async fn prepare(context: &Context, client: &Client, plan: &Plan<'_>, issuers: &
 /// Installs a step's new copy, if it has one, and reports the result. Returns the item for the output.
 async fn carry_out(
     context: &Context,
+    client: &Client,
     batch: &mut Batch,
     step: &Step<'_>,
     issuers: &[Issuer],
-) -> Result<Value, Failure> {
-    let Original { file, terms, .. } = &step.original;
-    if let Some(reason) = terms.skip {
-        return Ok(skip(file, terms, reason));
+) -> Result<Item, Failure> {
+    if let Some(skipped) = step.skipped() {
+        return Ok(skip(skipped));
     }
 
     let mut license = Value::Null;
@@ -184,28 +183,29 @@ async fn carry_out(
         license = json!(step.copy);
     } else if !is_dry_run || issuer_of(step, issuers).was_trusted {
         license = batch.install(request(step, issuers)?).await.map_err(|error| failure(step, error))?.json;
+    } else {
+        issuer_of(step, issuers).warn_as_if_trusted(client, signed(step, issuers)?).await;
     }
     report(step, is_dry_run);
 
-    let action = match (&step.new, &*step.replaced) {
-        (None, _) => "unchanged",
-        (Some(_), []) => "created",
-        (Some(_), _) => "replaced",
-    };
-    let mut item = item(file, terms, action);
-    item["license"] = license;
-    item["replaced"] = step.replaced.iter().map(|old| &*old.id).collect();
-    Ok(item)
+    Ok(Item {
+        action: step.outcome(),
+        label: step.original.name().to_owned(),
+        file: step.original.file.clone(),
+        format: format_name(step.original.format()),
+        license,
+        replaced: step.replaced.iter().map(|old| old.id.clone()).collect(),
+        reason: None,
+    })
 }
 
 fn issuer_of<'a>(step: &Step<'_>, issuers: &'a [Issuer]) -> &'a Issuer {
-    let issuer = issuers.iter().find(|issuer| issuer.public.algorithm == step.original.algorithm());
+    let issuer = issuers.iter().find(|issuer| issuer.public.algorithm == step.unsigned().algorithm());
     issuer.expect("a key was loaded for every new copy")
 }
 
 fn signed(step: &Step<'_>, issuers: &[Issuer]) -> Result<PlannedLicense, Failure> {
-    let document = step.original.sign(&issuer_of(step, issuers).key, step.copy)?;
-    Ok(PlannedLicense::new(document, step.replaced.iter().map(|old| old.id.clone()).collect()))
+    Ok(step.unsigned().sign(&issuer_of(step, issuers).key)?)
 }
 
 fn request(step: &Step<'_>, issuers: &[Issuer]) -> Result<Request, Failure> {
@@ -219,7 +219,6 @@ fn failure(step: &Step<'_>, error: ClientError) -> Failure {
 }
 
 fn report(step: &Step<'_>, is_dry_run: bool) {
-    let terms = &step.original.terms;
     let Some(license) = step.new.as_ref().or(step.copy) else { return };
     let verb = match step.new {
         None => "unchanged:",
@@ -237,44 +236,37 @@ fn report(step: &Step<'_>, is_dry_run: bool) {
     }
     say(&plain(&line));
 
-    if terms.hides_expiry() {
-        let effect = match (license.expires, step.copy) {
-            (None, _) => "never expires",
-            (Some(_), Some(_)) => "keeps its own",
-            (Some(_), None) => "counts the period from today",
-        };
-        let advice = if terms.format == Format::Nuix { "; Nuix shows it only to a request with a token" } else { "" };
-        say(&plain(&format!("note: the expiry of {} is unknown, so the copy {effect}{advice}", terms.name)));
-    }
-    for note in &terms.notes {
-        say(&plain(&format!("note: {}: {note}", terms.name)));
+    for note in step.notes() {
+        say(&plain(&format!("note: {note}")));
     }
 }
 
-/// Warns of the licenses that a server's list lacks. They are not removed, because they may belong to another server.
-fn warn_of_leftovers(plan: &Plan<'_>, inputs: &[(String, Document)]) {
-    let formats: Vec<&str> = inputs.iter().filter_map(|(_, document)| document.lists_all).map(format_name).collect();
-    for license in plan.leftovers().filter(|license| formats.contains(&license.format.as_str())) {
+fn warn_of_leftovers(plan: &Plan<'_>) {
+    for license in plan.leftovers() {
         warnings::warn(&format!(
             "{} is not among the server's current licenses, but still adds {}; run `quartermaster license remove {}`, \
              or add its file to this command",
             name_and_id(license),
             summary(license),
-            short_id(license)
+            short_id(&license.id)
         ));
     }
 }
 
-fn skip(file: &str, terms: &Terms, reason: &str) -> Value {
-    say(&plain(&format!("skipped {} in {file}: {reason}", terms.name)));
-    let mut item = item(file, terms, "skipped");
-    item["reason"] = reason.into();
-    item
-}
-
-fn item(file: &str, terms: &Terms, action: &str) -> Value {
-    let format = format_name(terms.format);
-    json!({ "action": action, "label": terms.name, "file": file, "format": format, "license": null, "replaced": [] })
+/// Reports a skipped license, and returns its item.
+fn skip(Skipped { file, name, format, reason, starts }: Skipped) -> Item {
+    let advice = starts.map(|starts| format!("; run this again from {}", times::minutes(starts)));
+    let reason = format!("{reason}{}", advice.unwrap_or_default());
+    say(&plain(&format!("skipped {name} in {file}: {reason}")));
+    Item {
+        action: Outcome::Skipped,
+        label: name,
+        file,
+        format: format_name(format),
+        license: Value::Null,
+        replaced: Vec::new(),
+        reason: Some(reason),
+    }
 }
 
 /// Fails if there is a problem. All of them are printed, so that the user can answer them in one more run.

@@ -1,29 +1,16 @@
 //! A vendor's license, and how it relates to an installed one.
 
-use std::sync::LazyLock;
-
-use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
-use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, LicenseId};
-use quartermaster_core::domain::name::{Map, from_hex};
+use quartermaster_core::domain::name::from_hex;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::keys::{KeyError, SigningKey};
-use quartermaster_core::signing::{self, SignError};
-use quartermaster_presentation::convert;
+use quartermaster_types::api::{License, Term, Timestamp};
 
 use super::terms::Terms;
-use crate::Failure;
+use super::{Obstacle, ObstacleKind, UnsignedLicense};
 
-/// Claims are checked by signing them and reading the result. These keys serve only that purpose, so that a run that
-/// changes nothing needs none of the operator's.
-static SCRATCH_KEYS: [LazyLock<Result<SigningKey, KeyError>>; 2] = [
-    LazyLock::new(|| SigningKey::generate(Algorithm::Ed25519)),
-    LazyLock::new(|| SigningKey::generate(Algorithm::Rsa2048)),
-];
-
-pub(super) struct Original {
+pub struct Original {
     /// The name of the input.
-    pub(super) file: String,
+    pub file: String,
     pub(super) terms: Terms,
     /// The copy as it would be in an empty cluster.
     pub(super) license: License,
@@ -31,14 +18,18 @@ pub(super) struct Original {
 }
 
 impl Original {
-    pub(super) fn new(file: &str, terms: Terms, now: Moment) -> Result<Original, Failure> {
+    pub(super) fn new(file: &str, terms: Terms, now: Moment) -> Result<Original, Obstacle> {
         let mut original = Original { file: file.to_owned(), terms, license: License::default(), now };
         original.license = original.preview(None)?;
         Ok(original)
     }
 
-    pub(super) fn algorithm(&self) -> Algorithm {
-        if self.terms.format == Format::Elastic { Algorithm::Rsa2048 } else { Algorithm::Ed25519 }
+    pub fn name(&self) -> &str {
+        &self.terms.name
+    }
+
+    pub const fn format(&self) -> Format {
+        self.terms.format
     }
 
     /// Returns true if a cluster holds only one license of this product.
@@ -46,29 +37,20 @@ impl Original {
         matches!(self.terms.format, Format::Redis | Format::Elastic)
     }
 
-    pub(super) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         format!("{} in {}", self.terms.name, self.file)
     }
 
-    /// Signs a new copy, whose hidden terms are those of `copy`.
-    pub(super) fn sign(&self, key: &SigningKey, copy: Option<&License>) -> Result<String, SignError> {
-        signing::sign(self.terms.format, key, self.terms.claims(copy), self.now)
+    /// Returns a new copy, whose hidden terms are those of `copy`.
+    pub(super) fn unsigned(&self, copy: Option<&License>) -> UnsignedLicense {
+        let claims = self.terms.claims(copy);
+        UnsignedLicense { format: self.terms.format, claims, now: self.now, replaced: Vec::new() }
     }
 
-    /// Returns the license that [`Original::sign`] would produce.
-    pub(super) fn preview(&self, copy: Option<&License>) -> Result<License, Failure> {
-        let key = SCRATCH_KEYS[usize::from(self.algorithm() == Algorithm::Rsa2048)].as_ref().map_err(Clone::clone)?;
-        let signed = self.sign(key, copy).and_then(|document| Ok(signing::inspect(&document, &Map::new())?.license?));
-        let license = signed.map_err(|error| Failure::usage(format!("{}: {error}", self.describe())))?;
-
-        let state = if license.expires <= self.now {
-            LicenseState::Expired
-        } else if license.starts > self.now {
-            LicenseState::NotYetValid
-        } else {
-            LicenseState::Valid
-        };
-        Ok(convert::license(&license, state))
+    /// Returns the new copy as a cluster would list it.
+    pub(super) fn preview(&self, copy: Option<&License>) -> Result<License, Obstacle> {
+        let license = self.unsigned(copy).preview();
+        license.map_err(|error| Obstacle::new(ObstacleKind::InvalidTerms, format!("{}: {error}", self.describe())))
     }
 
     /// Returns true if `other` is a copy of this license, with the same or other terms.
@@ -150,7 +132,7 @@ impl Original {
 
     /// Joins the stack of another license for the same sourcetypes. A file does not name such a stack, and the name
     /// that we derive is not Splunk's, so files and responses would otherwise fill two stacks.
-    pub(super) fn join_stack<'a>(&mut self, others: impl Iterator<Item = &'a License>) -> Result<(), Failure> {
+    pub(super) fn join_stack<'a>(&mut self, others: impl Iterator<Item = &'a License>) -> Result<(), Obstacle> {
         let Some((own_stack, own_types)) = derived_stack(&self.license) else { return Ok(()) };
         let stacks = others.filter_map(derived_stack).filter(|(_, types)| *types == own_types);
         if let Some((stack, _)) = stacks.min_by_key(|(stack, _)| *stack != own_stack) {

@@ -4,18 +4,18 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_client::types::{License, Term, Timestamp};
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::license::{Format, RESET_FEATURE};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::LicenseError;
 use quartermaster_core::signing::claims::{Bound, ClaimsFile, missing, parse_time};
 use quartermaster_core::signing::vendor::{VendorLicense, product};
+use quartermaster_types::api::{License, Term, Timestamp};
 use quartermaster_types::duration::DAY_MS;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use crate::print::plain;
+use super::plain;
 
 type Fields = Map<String, Value>;
 

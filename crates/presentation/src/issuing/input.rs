@@ -1,0 +1,72 @@
+//! A vendor's file or response, and which of its licenses can be copied.
+
+use quartermaster_core::domain::license::{Format, MAX_LICENSES};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_types::api::{LicenseState, Timestamp};
+
+use super::document::{self, Document};
+use super::terms::{self, Terms};
+use super::{Obstacle, ObstacleKind, Original};
+
+pub struct Input {
+    /// The name for messages.
+    pub name: String,
+    pub(super) document: Document,
+}
+
+/// A license that is not copied.
+pub struct Skipped {
+    /// The name of the input.
+    pub file: String,
+    pub name: String,
+    pub format: Format,
+    pub reason: &'static str,
+    /// The time from which it can be copied, if it is only too early.
+    pub starts: Option<Timestamp>,
+}
+
+impl Input {
+    pub fn parse(name: &str, text: &str) -> Result<Input, Obstacle> {
+        let document = document::parse(text)
+            .map_err(|cause| Obstacle::new(ObstacleKind::UnknownInput, format!("{name}: {cause}")))?;
+        if document.licenses.len() > MAX_LICENSES {
+            let message = format!("{name}: more than {MAX_LICENSES} licenses");
+            return Err(Obstacle::new(ObstacleKind::InvalidTerms, message));
+        }
+        Ok(Input { name: name.to_owned(), document })
+    }
+
+    pub fn license_count(&self) -> usize {
+        self.document.licenses.len()
+    }
+
+    /// Returns the licenses that can be copied, and adds the others to `skipped`.
+    pub(super) fn originals(&self, now: Moment, skipped: &mut Vec<Skipped>) -> Result<Vec<Original>, Obstacle> {
+        let file = &self.name;
+        let mut originals = Vec::new();
+        for license in &self.document.licenses {
+            let terms = Terms::read(license, now).map_err(|error| {
+                Obstacle::new(ObstacleKind::InvalidTerms, format!("{} in {file}: {error}", terms::name(license)))
+            })?;
+            if let Some(reason) = terms.skip {
+                skipped.push(Skipped::new(file, &terms, reason));
+                continue;
+            }
+
+            let original = Original::new(file, terms, now)?;
+            if original.is_exclusive() && original.license.state == LicenseState::NotYetValid {
+                let starts = Some(original.license.starts);
+                skipped.push(Skipped { starts, ..Skipped::new(file, &original.terms, "it has not begun") });
+            } else {
+                originals.push(original);
+            }
+        }
+        Ok(originals)
+    }
+}
+
+impl Skipped {
+    pub(super) fn new(file: &str, terms: &Terms, reason: &'static str) -> Skipped {
+        Skipped { file: file.to_owned(), name: terms.name.clone(), format: terms.format, reason, starts: None }
+    }
+}
