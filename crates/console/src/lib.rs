@@ -120,7 +120,8 @@ impl Console {
 
     async fn post(&self, request: &mut Request) -> Result<Response> {
         session::check_origin(&request.head, &self.cx.own_url())?;
-        let values = Values::read(request, self.cx.limits.body_bytes).await?;
+        let values = Values::read(request, self.cx.limits.body_bytes).await;
+        let values = values.map_err(|problem| forms::explain_unread(&request.head, problem))?;
         self.admit(&request.head, Some(values)).await
     }
 

@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use quartermaster_api::auth::Credentials;
+use quartermaster_api::auth::{AuthError, Credentials};
+use quartermaster_api::error::ApiError;
 use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
@@ -131,6 +132,15 @@ impl Visit {
 
     pub(super) fn may(&self, right: Right) -> bool {
         self.identity.rights.iter().any(|name| name == right.name())
+    }
+
+    /// Returns the error for a missing permission. A submitted form is recorded here, because the API never sees it.
+    pub(super) fn forbidden(&self, needs: Right) -> Problem {
+        let error = ApiError::from(AuthError::Forbidden { needs });
+        if self.api.head.method == Method::POST {
+            self.api.cx.rejected_writes.record(&self.api.head, &self.identity.username, &error);
+        }
+        Problem::of(&self.api.head, error)
     }
 
     /// Returns a query parameter of the page, or an empty string.

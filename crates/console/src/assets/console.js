@@ -123,7 +123,9 @@ history.replaceState(history.state, "", location.href);
 /** Restores a form's input and original version after Back. Secrets and the idempotency key are not stored. */
 function keepTyped(form) {
   const isKept = (input) =>
-    input.name && !["password", "file"].includes(input.type) && !["_key", "_previewed"].includes(input.name);
+    input.name &&
+    !["password", "file", "radio"].includes(input.type) &&
+    !["_key", "_previewed", "_files", "_uploads"].includes(input.name);
   const inputs = [...form.elements].filter(isKept);
   const typed = history.state?.typed;
   for (const input of typed ? inputs : []) {

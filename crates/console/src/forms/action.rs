@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 
 use super::Values;
 use super::field::Field;
+use super::issuing::upload;
 use super::subject::Subject;
 use crate::api::{Call, Result, plain};
 use crate::url::Url;
@@ -88,6 +89,10 @@ pub(super) const fn action(
 impl Action {
     fn route(&self) -> &'static Route {
         ROUTES.iter().find(|route| route.docs.id == self.operation).expect("the tests open every action")
+    }
+
+    pub(super) fn takes_licenses(&self) -> bool {
+        self.fields.iter().any(|field| field.name == upload::TEXT)
     }
 
     pub(super) fn writes(&self) -> bool {

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::action::{Action, Confirm, NextStep, action};
 use super::field::{Field, Kind, field};
+use super::issuing::{OWN_ACTION, upload};
 use super::subject::Subject;
 use crate::api::plain;
 
@@ -59,7 +60,13 @@ const PASSWORD: Field = field(
     Kind::Password,
     "Leave empty to generate a one-time password, which the user must change at first sign-in.",
 );
-const LICENSE_FILE: Field = field("text", "License file", Kind::Document, "");
+const LICENSE_FILE: Field = field(
+    upload::TEXT,
+    "License file",
+    Kind::Document,
+    "Splunk and Elasticsearch have license files. For other vendors, save the server's response: GET /v1/license for \
+     Redis Enterprise, GET /admin/license for Immuta, or GET /svc/licenses with a token for Nuix.",
+);
 const TO_POOL: Field = field("name", "To pool", Kind::Pool, "");
 const MOVING: &str = "Future reports count against the new pool. Today's usage so far stays with the old one.";
 const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
@@ -121,19 +128,38 @@ pub(crate) const SETTINGS: &[Field] = &{
 const LICENSES: &[Action] = &[
     Action {
         fields: &[LICENSE_FILE],
-        effect: "Upload a license in any supported format, signed with a trusted key. You will see a preview before \
-             it is installed.",
+        effect: "Upload your vendors' licenses, or one file that was signed for you with a trusted key. You will see a \
+             preview before anything is installed.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
         ..action("install-license", "Install license", "Install", "installLicense")
     },
     Action {
+        subject: Subject::OwnLicense,
+        fields: &[
+            field("quota", "Quota", Kind::Line, "Per day, such as 100GB. Leave empty to issue only seats."),
+            field("seats", "Seats", Kind::Text, "One TYPE=COUNT per line, such as sim=4."),
+            field(
+                "expires",
+                "Expires",
+                Kind::Line,
+                "The last valid day in UTC, such as 2030-12-31, or never. Leave empty to keep the current expiry, if \
+                 there is one.",
+            ),
+        ],
+        effect: "Sets your own daily quota or number of seats. Each amount replaces the one that you issued before, and \
+            adds to your other licenses.",
+        confirm: Confirm::Preview,
+        replays: true,
+        ..action(OWN_ACTION, "Issue license", "Issue your own", "installLicense")
+    },
+    Action {
         subject: Subject::License,
         fields: &[LICENSE_FILE],
         effect: "Choose the license that follows this one. The preview shows what changes when it starts, and how \
-            recent days would have looked with only the new license. The old license stays valid until it expires. \
-            To renew a license that you issued yourself, run quartermaster license issue again.",
+            recent days would have looked with only the new license. The old license stays valid until it expires, \
+            unless the preview says that it is replaced.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),

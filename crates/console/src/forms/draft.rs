@@ -16,13 +16,16 @@ use quartermaster_api::auth::password::ONE_TIME;
 use quartermaster_api::error::ApiError;
 use quartermaster_api::login::check_password;
 use quartermaster_api::response::Response;
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
 
 use super::action::{Action, Confirm, NextStep, fingerprint};
-use super::field::{Field, Kind, REPEATED};
+use super::field::{Field, Kind, REPEATED, is_private_key};
+use super::issuing::confirmation::{Confirmation, confirm};
+use super::issuing::{self, Proposal, upload};
 use super::subject::{Subject, SubjectState};
 use super::{Values, edits, preview, requested_action, slaves, token};
 use crate::api::{self, Call, Precondition, Problem, Result, header};
@@ -39,7 +42,7 @@ pub(super) const REASON: &str = "_reason";
 /// The old password, when users set their own.
 const OLD_PASSWORD: &str = "_old_password";
 /// The fingerprint of the request whose preview was shown.
-const PREVIEWED: &str = "_previewed";
+pub(super) const PREVIEWED: &str = "_previewed";
 /// The subject's name, as typed to confirm.
 const CONFIRMED: &str = "_confirmed";
 
@@ -51,19 +54,17 @@ pub(super) struct Draft<'a> {
     values: Values,
     /// A warning about entered names that the cluster does not know.
     unknown_names: Option<String>,
+    /// The licenses that the node would sign for this input.
+    proposal: Option<Proposal>,
 }
 
 impl<'a> Draft<'a> {
-    pub(super) async fn new(visit: &'a Visit, values: Values) -> Result<Draft<'a>> {
+    pub(super) async fn new(visit: &'a Visit, mut values: Values) -> Result<Draft<'a>> {
         let (screen, action) = requested_action(&visit.api.head).ok_or_else(Problem::no_page)?;
         if let Some(needs) = action.missing_right(visit) {
-            let error = ApiError::from(AuthError::Forbidden { needs });
-            // A submitted form ends here, so the API never sees the write.
-            if visit.api.head.method == Method::POST {
-                visit.api.cx.rejected_writes.record(&visit.api.head, &visit.identity.username, &error);
-            }
-            return Err(Problem::of(&visit.api.head, error));
+            return Err(visit.forbidden(needs));
         }
+        upload::keep_newest(&mut values);
 
         let current = match action.subject.load(visit).await {
             // After a double click on Delete, the subject is already gone. Continue without it: the API recognizes the
@@ -71,9 +72,13 @@ impl<'a> Draft<'a> {
             Err(problem) if problem.status == StatusCode::NOT_FOUND && was_processed(visit, values.get(KEY)).await => {
                 SubjectState { label: values.get(CONFIRMED).to_owned(), ..SubjectState::default() }
             }
+            // If the license is gone since the preview, the form's input is planned again without it.
+            Err(problem) if problem.status == StatusCode::NOT_FOUND && action.takes_licenses() && values.has(KEY) => {
+                SubjectState::default()
+            }
             current => current?,
         };
-        Ok(Draft { visit, screen, action, current, values, unknown_names: None })
+        Ok(Draft { visit, screen, action, current, values, unknown_names: None, proposal: None })
     }
 
     /// Opens a form filled with the current values.
@@ -169,6 +174,12 @@ impl<'a> Draft<'a> {
             return Err(problem);
         }
 
+        self.propose().await?;
+        if let Some(proposal) = &self.proposal {
+            let confirmation = Box::pin(confirm(self.visit, proposal, &self.values)).await?;
+            return self.confirmation_response(confirmation).await;
+        }
+
         self.resolve_slaves().await?;
         self.check_principal().await;
         let one_time = self.one_time_password();
@@ -194,6 +205,26 @@ impl<'a> Draft<'a> {
         let mut lead = api::warnings(&response);
         lead.push("Give the password to the user.".to_owned());
         Ok(Some(self.secret_page("The one-time password", &lead.join(" "), password)))
+    }
+
+    async fn propose(&mut self) -> Result<()> {
+        self.proposal = Box::pin(issuing::propose(self.visit, self.action, &mut self.values)).await?;
+        Ok(())
+    }
+
+    /// Returns the response to the confirmation of a proposal, or `None` if it needs a new preview.
+    async fn confirmation_response(&mut self, confirmation: Confirmation) -> Result<Option<Response>> {
+        Ok(match confirmation {
+            Confirmation::Missing => None,
+            // `readable` shortens the warnings, which have to fit into a URL.
+            Confirmation::Done { record, warnings } => {
+                Some(self.success_redirect(&record, &readable(&warnings.join(" "))))
+            }
+            Confirmation::Repeated => {
+                self.propose().await?;
+                self.proposal.as_ref().is_some_and(Proposal::changes_nothing).then(|| self.success_redirect("", ""))
+            }
+        })
     }
 
     /// Checks the subject's name and the user's own password, if the form asks for them.
@@ -263,12 +294,7 @@ impl<'a> Draft<'a> {
             NextStep::Screen | NextStep::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default();
                 let warning = [preview::replacements(&response), api::warnings(&response)].concat().join(" ");
-                // The next page builds its success notice from the URL. The seal shows that this session has made that
-                // URL.
-                let seal = self.visit.seal(&[self.action.id, record, &warning]);
-                let url =
-                    self.return_url().with("done", self.action.id).with("record", record).with("warning", warning);
-                url.with("seal", seal).redirect()
+                self.success_redirect(record, &warning)
             }
             NextStep::Token => {
                 self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
@@ -288,6 +314,13 @@ impl<'a> Draft<'a> {
                 )
             }
         })
+    }
+
+    /// Redirects to a page that builds its success notice from the URL. The seal shows that this session has made that URL.
+    fn success_redirect(&self, record: &str, warning: &str) -> Response {
+        let seal = self.visit.seal(&[self.action.id, record, warning]);
+        let url = self.return_url().with("done", self.action.id).with("record", record).with("warning", warning);
+        url.with("seal", seal).redirect()
     }
 
     fn return_url(&self) -> Url {
@@ -393,7 +426,26 @@ impl<'a> Draft<'a> {
         }
 
         // If the dry run fails, an earlier preview must no longer count.
-        self.values.set(PREVIEWED, "");
+        let was_previewed = !self.values.take(PREVIEWED).is_empty();
+        if self.proposal.is_none() {
+            self.propose().await?;
+        }
+        if let Some(proposal) = &self.proposal {
+            let mut sections = Box::pin(proposal.sections(self.visit, self.action)).await?;
+            if was_previewed {
+                let notice = Notice::new(Tone::Warning, "This is a new preview.")
+                    .more("Your input or the cluster has changed since the last one, so review it again.");
+                sections.insert(0, Section::new("").block(Block::Notice(notice)));
+            }
+
+            // Each preview gets an idempotency key of its own.
+            self.values.set(KEY, "");
+            if self.visit.may(Right::ManageTrust) {
+                self.values.set(PREVIEWED, proposal.fingerprint().unwrap_or_default());
+            }
+            return Ok(sections);
+        }
+
         let call = self.call()?;
         let mut sections = preview::sections(self.visit, self.action, &call).await?;
         if self.needs_preview() && self.action.fields.iter().any(|field| field.kind != Kind::Document) {
@@ -428,8 +480,12 @@ impl<'a> Draft<'a> {
             let old = Input::new(OLD_PASSWORD, "Old password", Control::Line("password"));
             inputs.push(Input { autocomplete: "current-password", is_required: true, ..old });
         }
-        for field in action.fields {
-            inputs.extend(field.inputs(self.visit, &self.values).await);
+        inputs.extend(self.proposal.iter().flat_map(Proposal::inputs));
+        // Below the preview of uploaded files, an empty file input would suggest that they must be chosen again.
+        if self.proposal.is_none() || self.values.get(upload::FILES).is_empty() {
+            for field in action.fields {
+                inputs.extend(field.inputs(self.visit, &self.values).await);
+            }
         }
         if self.creates_token() {
             inputs.extend(token::inputs(self.visit, &self.values));
@@ -455,7 +511,14 @@ impl<'a> Draft<'a> {
         if self.values.get(KEY).is_empty() {
             self.values.set(KEY, uuid::Uuid::new_v4().to_string());
         }
-        let hidden = action.fields.iter().map(Field::initial_name).chain([KEY, ETAG, PREVIEWED].map(str::to_owned));
+        if is_private_key(self.values.get(upload::FILES)) {
+            self.values.take(upload::FILES);
+        }
+        let hidden = action
+            .fields
+            .iter()
+            .map(Field::initial_name)
+            .chain([KEY, ETAG, PREVIEWED, upload::FILES].map(str::to_owned));
 
         let is_preview_next = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
         let button = if action.id.starts_with("edit-") { "Save" } else { action.title };
@@ -472,7 +535,7 @@ impl<'a> Draft<'a> {
 }
 
 /// Returns true if the cluster has already processed a request by this user with this key.
-async fn was_processed(visit: &Visit, key: &str) -> bool {
+pub(super) async fn was_processed(visit: &Visit, key: &str) -> bool {
     let view = visit.api.cx.replica.view(Consistency::Stale, visit.api.head.deadline).await;
     view.is_ok_and(|view| view.state.replies.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
 }

@@ -11,6 +11,8 @@ use quartermaster_types::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::issuing::upload;
+use super::values::UPLOADS;
 use super::{Values, grants, slaves};
 use crate::api::{Problem, Result, plain};
 use crate::url::Url;
@@ -214,7 +216,7 @@ impl Field {
             Kind::Order => Control::words(QueueOrder::WORDS.iter().copied()),
             Kind::Date => Control::Line("date"),
             Kind::Flag => Control::Checkbox,
-            Kind::Document => Control::Document,
+            Kind::Document => Control::Document((self.name == upload::TEXT).then_some(UPLOADS)),
             Kind::Stack => choices::<Stack>(visit, "stacks").await.map_or(Control::Line("text"), |mut stacks| {
                 stacks.sort_by_key(|stack| !stack.active);
                 Control::Select(stacks.iter().map(stack_choice).collect())

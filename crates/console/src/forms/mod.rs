@@ -8,6 +8,7 @@ mod draft;
 mod edits;
 mod field;
 mod grants;
+mod issuing;
 mod preview;
 mod slaves;
 mod subject;
@@ -19,12 +20,14 @@ pub(super) use actions::{SEAT_RULES, SETTINGS};
 use draft::{Draft, ETAG, KEY, REASON};
 pub(super) use field::pool_filter_control;
 use field::{Kind, is_private_key};
+use hyper::StatusCode;
+use issuing::upload;
 use quartermaster_api::request::Head;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
 pub(super) use values::Values;
 
-use super::api::Result;
+use super::api::{Problem, Result};
 use super::url::Url;
 use super::view::{Link, Notice, Page, Tone, readable, sentence};
 use super::visit::Visit;
@@ -57,7 +60,7 @@ pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
 
     let mut notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
     if !warning.is_empty() {
-        notice = notice.more(warning);
+        notice = notice.more(visit.clock.localize(warning));
     }
 
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };
@@ -73,7 +76,14 @@ pub(super) fn carried(head: &Head, values: &Values) -> Values {
     let fields =
         action.fields.iter().filter(|field| field.kind != Kind::Password && !is_private_key(values.get(field.name)));
     let names = fields.flat_map(|field| [field.name.to_owned(), field.initial_name()]);
-    values.only(names.chain([KEY, REASON, ETAG].map(str::to_owned)))
+    let files = [values::UPLOADS, upload::FILES].into_iter().filter(|name| !is_private_key(values.get(name)));
+    values.only(names.chain(files.chain([KEY, REASON, ETAG]).map(str::to_owned)))
+}
+
+/// Returns the error for a form that could not be read. If licenses are too large, it names the command that takes them.
+pub(super) fn explain_unread(head: &Head, problem: Problem) -> Problem {
+    let takes_licenses = requested_action(head).is_some_and(|(_, action)| action.takes_licenses());
+    if takes_licenses && problem.status == StatusCode::PAYLOAD_TOO_LARGE { upload::too_large() } else { problem }
 }
 
 /// Returns the screen and the action for a path of the form `/ui/do/ID`.
@@ -86,7 +96,15 @@ fn requested_action(head: &Head) -> Option<(&'static str, &'static Action)> {
 
 /// Opens a form filled with the current values.
 pub(super) async fn open(visit: &Visit) -> Result<Page> {
-    Ok(Draft::open(visit).await?.page(None).await)
+    let page = Draft::open(visit).await?.page(None).await;
+    let takes_licenses = requested_action(&visit.api.head).is_some_and(|(_, action)| action.takes_licenses());
+    if !takes_licenses || subject::own_terms(visit).await.is_none() {
+        return Ok(page);
+    }
+
+    let url = Url::page("do").join(issuing::OWN_ACTION).with("name", visit.param("name"));
+    let notice = Notice::new(Tone::Info, "You issued this license yourself, so you need no file.");
+    Ok(page.notice(notice.link("Change its amount or expiry", url)))
 }
 
 /// Restores a form that was interrupted by an expired session.

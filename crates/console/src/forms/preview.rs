@@ -27,10 +27,7 @@ const MAX_NAMED_POOLS: usize = 5;
 
 /// Sends `call` as a dry run, and returns the sections that describe its effects.
 pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
-    let replay = if action.replays { REPLAY } else { "" };
-    let url = call.url.clone().with("dry_run", true).with("changes", true).with("replay", replay);
-    // A renewal is replayed without the license that it follows. An empty value omits a parameter.
-    let url = url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" });
+    let url = dry_run_url(visit, action, call.url.clone());
     let response = visit.api.write(&Call { url, ..call.clone() }).await?;
 
     // One JSON object may contain a license, a list of changes and a replay. Each part that is present gets a section.
@@ -42,18 +39,32 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
         ),
         Err(_) => None,
     };
-    let changes = match body::<DryRunChanges>(&response) {
+    let effects = effects(visit, action, &response).await;
+    Ok(consequences(&warnings(&response)).into_iter().chain(license).chain(effects).collect())
+}
+
+/// Adds the parameters that ask for a dry run with its effects.
+pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
+    let replay = if action.replays { REPLAY } else { "" };
+    let url = url.with("dry_run", true).with("changes", true).with("replay", replay);
+    // A renewal is replayed without the license that it follows. An empty value omits a parameter.
+    url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" })
+}
+
+/// Returns the sections for the changes, the replay and the effects on access in the response to a dry run.
+pub(super) async fn effects(visit: &Visit, action: &Action, response: &Response) -> Vec<Section> {
+    let changes = match body::<DryRunChanges>(response) {
         Ok(dry_run) if action.replays || !dry_run.changes.is_empty() => Some(changes_section(visit, &dry_run)),
         _ => None,
     };
-    let replay = match body(&response) {
+    let replay = match body(response) {
         Ok(DryRunReplay { replay }) => {
             Some(replay_section(visit, &replay).blocks(unaffected_pools(visit, &replay).await))
         }
         Err(_) => None,
     };
-    let access = access_warnings(action, visit, &response).await;
-    Ok([consequences(&response), license, changes, replay, access].into_iter().flatten().collect())
+    let access = access_warnings(action, visit, response).await;
+    [changes, replay, access].into_iter().flatten().collect()
 }
 
 /// Returns a sentence for each license that an installation replaces.
@@ -62,8 +73,7 @@ pub(super) fn replacements(response: &Response) -> Vec<String> {
     replaced.iter().map(|old| format!("The new license replaces {}.", old.text)).collect()
 }
 
-fn consequences(response: &Response) -> Option<Section> {
-    let warnings = warnings(response);
+pub(super) fn consequences(warnings: &[String]) -> Option<Section> {
     let (first, others) = warnings.split_first()?;
     let notice = others.iter().fold(Notice::new(Tone::Warning, first), Notice::more);
     Some(Section::new("Consequences").block(Block::Notice(notice)))
@@ -125,7 +135,15 @@ pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> 
 fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
     // The form already shows which slaves are added and removed.
     let shown = response.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array());
-    let rows = shown.map(|change| {
+    // A first license enables so many features that a row for each would bury its amounts.
+    let (gained, shown): (Vec<_>, Vec<_>) =
+        shown.partition(|change| change.kind == "feature" && change.after == true && change.from.is_none());
+    let features = (!gained.is_empty()).then(|| {
+        let names = Cell::names(gained.iter().map(|change| &change.name)).note("Features");
+        vec![names, Cell::text("Enabled"), Cell::text("no"), Cell::text("yes")]
+    });
+
+    let rows = shown.into_iter().map(|change| {
         let value = |value| Cell::field(&visit.clock, &change.field, value);
         let object = Cell::text(change.display_name.as_ref().unwrap_or(&change.name)).note(words(&change.kind));
         let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
@@ -140,7 +158,7 @@ fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
     let more = response.more_changes;
     Section::new("What changes")
         .block(
-            Table::new(&["Object", "Property", "Before", "After"], rows)
+            Table::new(&["Object", "Property", "Before", "After"], rows.chain(features))
                 .or("No quotas, seats, features or states would change."),
         )
         .blocks((more > 0).then(|| Block::text(format!("And {more} more."))))

@@ -7,7 +7,8 @@ use chrono::Datelike as _;
 use hyper::StatusCode;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{Cluster, License, Page, Pool, Seat, SeatType, Settings, Stack, Token};
+use quartermaster_presentation::issuing::own::OWNER;
+use quartermaster_types::api::{Cluster, License, Page, Pool, Seat, SeatType, Settings, Stack, Term, Token};
 use quartermaster_types::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -27,6 +28,8 @@ pub(super) enum Subject {
     /// An item of this API list, and the field with its display name.
     Item(&'static str, &'static str),
     License,
+    /// The self-issued license that is being renewed, if any.
+    OwnLicense,
     Token,
     Seat,
     Pool,
@@ -71,6 +74,9 @@ impl Subject {
             Subject::License => {
                 let license: License = visit.api.get(item_url(visit, "licenses")?).await?;
                 Ok(SubjectState { label: license.display_name(), ..SubjectState::default() })
+            }
+            Subject::OwnLicense => {
+                Ok(SubjectState { values: own_terms(visit).await.unwrap_or_default(), ..SubjectState::default() })
             }
             Subject::Token => token(visit).await,
             Subject::Seat => Ok(seat(visit, &visit.api.get(item_url(visit, "sessions")?).await?)),
@@ -138,6 +144,18 @@ async fn pool(visit: &Visit) -> Result<SubjectState> {
     let slaves = slaves::lines(&pool);
     let values = json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description});
     Ok(SubjectState { etag, details, ..SubjectState::new(visit, values) })
+}
+
+/// Returns the fields that issue the named license again, if it is self-issued.
+pub(super) async fn own_terms(visit: &Visit) -> Option<Value> {
+    let url = item_url(visit, "licenses").ok()?;
+    let license = visit.api.get::<License>(url).await.ok().filter(|license| license.owner == OWNER)?;
+    let expires = license.expires.map(|expires| expires.0.date_naive().to_string());
+    license.terms.iter().find_map(|term| match term {
+        Term::Volume { quota_bytes, .. } => Some(json!({"quota": quantity::exact(*quota_bytes), "expires": expires})),
+        Term::Seats { seats, count, .. } => Some(json!({"seats": format!("{seats}={count}"), "expires": expires})),
+        _ => None,
+    })
 }
 
 async fn member(visit: &Visit) -> Result<SubjectState> {

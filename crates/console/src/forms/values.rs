@@ -8,14 +8,24 @@ use futures_util::stream;
 use hyper::header::CONTENT_TYPE;
 use quartermaster_api::request::{Request, split_query};
 use quartermaster_types::text;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::api::{Problem, Result};
 
 /// Maximum number of fields in a form. Each checkbox counts as one.
 const MAX_FIELDS: usize = 10_000;
+/// The input for several files. Its value is a JSON list of [`File`]s.
+pub(super) const UPLOADS: &str = "_uploads";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct File {
+    pub(super) name: String,
+    pub(super) text: String,
+}
 
 /// Values by field name. Lines end with `\n`, and checkboxes with the same name get one line each.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Values(BTreeMap<String, String>);
 
 impl Values {
@@ -43,26 +53,37 @@ impl Values {
         let mut parts = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
         let mut values = Values::default();
         let mut files = Values::default();
+        let mut uploads: Vec<File> = Vec::new();
 
         for _ in 0..=MAX_FIELDS {
             let Some(part) = parts.next_field().await.map_err(unreadable)? else {
                 values.0.extend(files.0.into_iter().filter(|(_, text)| !text.is_empty()));
+                if !uploads.is_empty() {
+                    values.set(UPLOADS, json!(uploads).to_string());
+                }
                 return Ok(values);
             };
 
             let name = part.name().unwrap_or_default().to_owned();
-            let is_file = part.file_name().is_some();
+            let file_name = part.file_name().map(str::to_owned);
             let bytes = part.bytes().await.map_err(unreadable)?;
             let text = text::decode(&bytes)
                 .map_err(|error| Problem::bad_input(format!("expected text, but the file is {error}")))?;
-            if is_file { files.add(name, &text) } else { values.add(name, &text) }
+            match file_name {
+                // If no file was chosen, a browser sends one without a name.
+                Some(file) if name == UPLOADS && !file.is_empty() => {
+                    uploads.push(File { name: file, text: with_line_feeds(&text) })
+                }
+                Some(_) => files.add(name, &text),
+                None => values.add(name, &text),
+            }
         }
         Err(Problem::bad_input(format!("a form can have at most {MAX_FIELDS} fields")))
     }
 
     fn add(&mut self, name: String, value: &str) {
         let text = self.0.entry(name).and_modify(|text| text.push('\n')).or_default();
-        text.push_str(&value.replace("\r\n", "\n").replace('\r', "\n"));
+        text.push_str(&with_line_feeds(value));
     }
 
     /// Returns a field's text, or an empty string if it is absent.
@@ -82,6 +103,11 @@ impl Values {
         self.0.insert(name.to_owned(), value.into());
     }
 
+    /// Removes a field, and returns its text.
+    pub(super) fn take(&mut self, name: &str) -> String {
+        self.0.remove(name).unwrap_or_default()
+    }
+
     /// Returns a copy that has only the fields with these names.
     pub(super) fn only(&self, names: impl Iterator<Item = String>) -> Values {
         Values(names.filter_map(|name| self.0.get(&name).map(|value| (name.clone(), value.clone()))).collect())
@@ -90,4 +116,8 @@ impl Values {
     pub(crate) fn into_pairs(self) -> Vec<(String, String)> {
         self.0.into_iter().collect()
     }
+}
+
+fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
 }

@@ -61,7 +61,13 @@ pub(super) fn badge(visit: &Visit, item: &AttentionItem) -> Cell {
 }
 
 pub(super) fn issue(visit: &Visit, row: &Row<'_>) -> Cell {
-    let details = row.others.iter().map(|other| &other.text).chain([&row.worst.next_step]);
+    // The API's advice for this item names a command, which the console's form makes unnecessary.
+    let next_step = if row.worst.kind == "no_license" {
+        "upload a license, or issue your own"
+    } else {
+        row.worst.next_step.as_str()
+    };
+    let details = row.others.iter().map(|other| other.text.as_str()).chain([next_step]);
     let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
     // The items' texts contain the names that the next step may repeat.
     let texts: String = row.items().map(|item| item.text.as_str()).collect();

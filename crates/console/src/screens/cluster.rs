@@ -65,7 +65,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         page = page
             .section(Section::new("").block(tiles(visit, &cluster)))
             .section(Section::new("Nodes").block(nodes(visit, &cluster)))
-            .section(steps.map(|steps| Section::new("What to do").block(Block::steps(steps))));
+            .section(steps.map(|steps| Section::new("What to do").block(Block::Steps(steps.to_vec()))));
         for item in visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster) {
             page = page.notice(notice(item));
         }

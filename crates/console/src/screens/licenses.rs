@@ -43,6 +43,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let licenses = licenses.section_without(visit, is_hidden, row);
 
     Ok(Page::new("licenses", "Licenses")
+        .links(visit.actions(&["issue-license"], ""))
         .actions(visit.actions(&["install-license"], ""))
         .section(licenses.await)
         .section(shows_groups.then(|| group_section(visit, &groups.items).half()))
@@ -67,7 +68,7 @@ fn list_row(visit: &Visit, license: &License, active_group: Option<&String>, is_
     ]
 }
 
-pub(super) async fn installed(visit: &Visit) -> Result<Vec<License>> {
+pub(crate) async fn installed(visit: &Visit) -> Result<Vec<License>> {
     Ok(visit.api.get::<api::Page<License>>(Url::api("licenses").with("limit", MAX_ITEMS)).await?.items)
 }
 
@@ -116,7 +117,7 @@ async fn keys(visit: &Visit) -> Section {
         title: "Issuer keys",
         name: "keys",
         heads: &["Key", "State", "Actions"],
-        empty: "No key is trusted yet, so no license can be installed.",
+        empty: "No key is trusted yet. A file that was signed for you needs its issuer's public key.",
         ..List::default()
     };
 
@@ -206,7 +207,7 @@ fn state(license: &License) -> Cell {
     Cell::badge(tone, license.state.as_str()).note(reason)
 }
 
-fn entitlements(visit: &Visit, license: &License) -> Cell {
+pub(crate) fn entitlements(visit: &Visit, license: &License) -> Cell {
     let has_limit = license.terms.iter().any(|term| matches!(term, Term::Level { limit: Some(_), .. }));
     let describe = |term: &Term| match term {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),

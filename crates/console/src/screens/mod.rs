@@ -3,6 +3,7 @@
 pub(super) mod attention;
 mod cluster;
 mod features;
+mod first_steps;
 mod journal;
 mod license_use;
 pub(super) mod licenses;

@@ -4,20 +4,18 @@ use std::cmp::Reverse;
 
 use quartermaster_presentation::health::{self, Digest, Row};
 use quartermaster_types::api::{
-    self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
+    self as api, Cluster, Forecast, ForecastKind, Message, Pool, SeatType, Severity, Slave,
 };
 
-use super::{attention, license_use, licenses, pools, seats, sources, usage};
+use super::{attention, first_steps, license_use, licenses, pools, seats, sources, usage};
 use crate::api::Result;
 use crate::list::List;
 use crate::url::Url;
-use crate::view::{Block, Cell, Page, Section, Step, Table, sentence};
+use crate::view::{Block, Cell, Page, Section, Table, sentence};
 use crate::visit::Visit;
 
 /// Number of rows in each short list.
 const SHORT_LIST_ROWS: usize = 5;
-/// Number of days of history that are searched to find out whether a seat was ever taken.
-const YEAR: u16 = 365;
 /// Maximum number of seat types that are searched for the scarcest ones.
 const MAX_SEAT_TYPES: usize = 1_000;
 
@@ -42,27 +40,38 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     ]);
 
     let fullest: api::Page<Pool> = visit.api.get(short_list("pools", "fullest")).await?;
+    let has_pools = fullest.items.iter().any(|pool| pool.active);
     let fullest = fullest.items.iter().filter(|pool| pool.active);
     let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(visit, pool)]);
     // A table only shows the cells that have a heading, so this keeps the first four columns of the Seats screen.
     let held = Table::new(&seats::TYPE_HEADS[..4], seats.iter().map(|seats| seats::type_row(visit, seats)));
 
     let sources = sources::fullest(visit, SHORT_LIST_ROWS).await?;
-    let first_steps = if slave_count == 0 && sources.is_none() { first_steps(visit, &seats).await? } else { None };
+    let first_steps =
+        if slave_count == 0 && sources.is_none() { first_steps::section(visit, &seats).await? } else { None };
+    let page = Page::new("", "Today").lead(&format!("License day {}", cluster.day));
+    let pools =
+        Section::new("Fullest pools").half().block(Table::new(&["Pool", "Used today"], fullest).or("No pools yet."));
+    let held = Section::new("Seats").half().block(held.or(seats::NO_SEATS));
 
-    Ok(Page::new("", "Today")
-        .lead(&format!("License day {}", cluster.day))
+    // Nothing has been used yet, so only the sections that a license fills have anything to show.
+    if first_steps.is_some() {
+        return Ok(page
+            .section(first_steps)
+            .section(needs_attention(visit))
+            .section(license_use::by_vendor(visit).await?)
+            .section(has_pools.then_some(pools))
+            .section((!seats.is_empty()).then_some(held))
+            .section(forecast(visit).await));
+    }
+
+    Ok(page
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(needs_attention(visit))
         .section(license_use::by_vendor(visit).await?)
         .section(sources)
-        .section(first_steps)
-        .section(
-            Section::new("Fullest pools")
-                .half()
-                .block(Table::new(&["Pool", "Used today"], fullest).or("No pools yet.")),
-        )
-        .section(Section::new("Seats").half().block(held.or(seats::NO_SEATS)))
+        .section(pools)
+        .section(held)
         .section(Section::new("Last 48 hours").block(usage::hours(visit).await))
         .section(forecast(visit).await))
 }
@@ -76,48 +85,6 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
     let digest = Digest::new(items, visit.clock.now);
     let section = Section::new("Needs attention").block(Block::Table(attention::table(visit, &digest.rows)));
     Some(section.blocks(attention::link_to_omitted(visit, &digest).map(|link| Block::Links(vec![link]))))
-}
-
-/// Returns a checklist for a cluster without slaves and sources, until a seat has been taken.
-async fn first_steps(visit: &Visit, seats: &[SeatType]) -> Result<Option<Section>> {
-    for seat_type in seats {
-        let url = Url::api("seats").join(&seat_type.product).join("history").with("from", visit.clock.days_ago(YEAR));
-        if visit.api.get::<api::Page<SeatDay>>(url).await?.items.iter().any(|day| day.peak_used > 0) {
-            return Ok(None);
-        }
-    }
-
-    let has_key = !visit.api.get::<api::Page<Key>>(Url::api("keys").with("limit", 1)).await?.items.is_empty();
-    let licenses: api::Page<License> = visit.api.get(Url::api("licenses")).await?;
-    let has_license = licenses.items.iter().any(|license| license.format != "builtin");
-
-    let unfinished_step = |text, command| Step { text, command, is_done: false };
-    let step = |text, command, is_done| Step { text, command, is_done };
-    let mut steps = vec![
-        step(
-            "Record the licenses that you own, from a vendor's file or API response.",
-            "quartermaster license issue --from FILE",
-            has_license,
-        ),
-        step("Or issue your own license with any quota.", "quartermaster license issue --quota 100GB", has_license),
-        step(
-            "Or, if a license file was signed for Quartermaster, trust the public key of its issuer.",
-            "quartermaster key trust issuer.pem.pub",
-            has_key,
-        ),
-        step("Then install the file.", "quartermaster license add acme.lic", has_license),
-        unfinished_step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB"),
-    ];
-    if !seats.is_empty() {
-        steps.push(unfinished_step("Or run a program with a seat.", "quartermaster seat run TYPE -- sleep 60"));
-    }
-
-    let next_actions: &[&str] = match (has_key, has_license) {
-        (false, _) => &["trust-key"],
-        (true, false) => &["install-license"],
-        (true, true) => &[],
-    };
-    Ok(Some(Section::new("First steps").links(visit.actions(next_actions, "")).block(Block::Steps(steps))))
 }
 
 fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {

@@ -36,14 +36,15 @@ pub(crate) enum Control {
     /// A line of text, with values that the browser offers.
     Suggestions(Vec<String>),
     Lines,
-    /// A file, or its text.
-    Document,
+    /// A file, or its text. If the file input has a name of its own, it takes several files.
+    Document(Option<&'static str>),
     Checkbox,
     Select(Vec<Choice>),
     Checkboxes(Vec<Choice>),
+    Radios(Vec<Choice>),
 }
 
-/// One option of a select, or one checkbox.
+/// One option of a select, or one checkbox or radio button.
 pub(crate) struct Choice {
     value: String,
     label: String,
@@ -83,6 +84,11 @@ impl Input {
 
     pub(crate) fn value(self, value: &str) -> Input {
         Input { value: value.to_owned(), ..self }
+    }
+
+    /// Returns the type of the `input` element for each of several choices.
+    const fn choice_type(&self) -> &'static str {
+        if matches!(self.control, Control::Radios(_)) { "radio" } else { "checkbox" }
     }
 
     fn has(&self, choice: &str) -> bool {

@@ -18,7 +18,7 @@ pub(super) use clock::Clock;
 pub(super) use form::{Choice, Control, Form, Input};
 pub(super) use notice::Notice;
 pub(super) use page::{
-    Block, Frame, Menu, Page, Preset, ScreenGroup, ScreenLink, Section, Step, Summary, bare_page, framed_page,
+    Block, Frame, Menu, Page, Preset, ScreenGroup, ScreenLink, Section, Summary, bare_page, framed_page,
 };
 pub(super) use prose::Prose;
 pub(super) use sorting::Sorting;

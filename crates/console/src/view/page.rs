@@ -53,8 +53,12 @@ pub(crate) enum Block {
     /// A few large numbers.
     Tiles(Vec<(Term, Cell)>),
     Facts(Vec<(Term, Cell)>),
-    /// A checklist with a command for each step.
-    Steps(Vec<Step>),
+    /// Numbered steps, each with its text and its command.
+    Steps(Vec<(&'static str, &'static str)>),
+    /// Like `Steps`, for alternatives that are collapsed to a summary.
+    Commands(&'static str, Vec<(&'static str, &'static str)>),
+    /// Alternative actions, each with its button and a description.
+    Offers(Vec<(Link, &'static str)>),
     Links(Vec<Link>),
     Notice(Notice),
     Table(Table),
@@ -76,13 +80,6 @@ pub(crate) struct Preset {
     pub(crate) label: &'static str,
     pub(crate) url: Url,
     pub(crate) is_current: bool,
-}
-
-/// An item of a checklist, with the command that performs it.
-pub(crate) struct Step {
-    pub(crate) text: &'static str,
-    pub(crate) command: &'static str,
-    pub(crate) is_done: bool,
 }
 
 /// The attention badge and list in the page header.
@@ -274,11 +271,6 @@ impl Section {
 impl Block {
     pub(crate) fn text(text: impl AsRef<str>) -> Block {
         Block::Text(Prose::plain(text.as_ref()))
-    }
-
-    /// Creates a checklist from the text and the command of each step. No step is marked as done.
-    pub(crate) fn steps(steps: &[(&'static str, &'static str)]) -> Block {
-        Block::Steps(steps.iter().map(|&(text, command)| Step { text, command, is_done: false }).collect())
     }
 
     pub(crate) fn tiles(tiles: impl IntoIterator<Item = (&'static str, Cell)>) -> Block {

@@ -1,5 +1,6 @@
 //! `license issue --from`.
 
+mod console;
 mod leftovers;
 mod round_trip;
 mod samples;

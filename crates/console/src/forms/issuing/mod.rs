@@ -1,0 +1,96 @@
+//! Licenses that the node signs: copies of vendors' licenses, and the site's own quota or seats.
+//!
+//! Each submission is planned afresh, which results in a [`Proposal`]. If that is the proposal that the user has seen,
+//! [`confirmation`] installs it. A file that was signed for Quartermaster needs none of this, and is sent to the API
+//! like the input of any other form.
+
+pub(super) mod confirmation;
+mod copies;
+mod own;
+mod proposal;
+pub(super) mod upload;
+
+use hyper::StatusCode;
+pub(super) use proposal::Proposal;
+use quartermaster_core::signing::SignError;
+use quartermaster_presentation::issuing::{Obstacle, ObstacleKind};
+
+use super::Values;
+use super::action::Action;
+use crate::api::{Problem, Result};
+use crate::screens::licenses;
+use crate::visit::Visit;
+
+/// The action that issues the site's own quota or seats.
+pub(super) const OWN_ACTION: &str = "issue-license";
+/// Maximum number of licenses that one form installs, which is as many as the API judges together.
+const MAX_CHANGES: usize = 100;
+
+/// Plans the form's input. Returns `None` if the node has nothing to sign for this form or file.
+pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values) -> Result<Option<Proposal>> {
+    let now = visit.clock.now;
+    let rules = visit.rules;
+
+    let proposal = if action.id == OWN_ACTION {
+        let order = own::Order::parse(action, values)?;
+        let installed = licenses::installed(visit).await?;
+        blocking(move || order.propose(&installed, now, rules)).await?
+    } else if action.takes_licenses() {
+        let Some(inputs) = upload::read(visit, values).await? else { return Ok(None) };
+        let installed = licenses::installed(visit).await?;
+        let replaced = (action.id == "replace-license").then(|| visit.param("name").to_owned());
+        let answers = values.clone();
+        blocking(move || copies::Import { inputs, installed, now, rules }.propose(replaced, &answers)).await?
+    } else {
+        return Ok(None);
+    };
+
+    if proposal.changes.len() > MAX_CHANGES {
+        return Err(too_many());
+    }
+    Ok(Some(proposal))
+}
+
+fn too_many() -> Problem {
+    Problem::bad_input(format!(
+        "the console installs at most {MAX_CHANGES} licenses at a time; for more, run `quartermaster license issue`"
+    ))
+}
+
+/// Runs parsing, signing or key generation on a thread that serves no requests.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(internal)?
+}
+
+fn internal(error: impl std::fmt::Display) -> Problem {
+    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot issue the licenses: {error}"))
+}
+
+impl From<SignError> for Problem {
+    fn from(error: SignError) -> Problem {
+        match error {
+            SignError::Claims(error) => Problem::bad_input(error.to_string()),
+            other => internal(other),
+        }
+    }
+}
+
+impl From<Obstacle> for Problem {
+    fn from(obstacle: Obstacle) -> Problem {
+        let hint = match obstacle.kind {
+            ObstacleKind::UnknownInput => "docs/guides/licenses.md lists what to request from each vendor's server",
+            ObstacleKind::NoSuccessor { .. } | ObstacleKind::Gap => "to keep both licenses, use Install or Renew",
+            ObstacleKind::TwoServers => "upload one, and monitor the other server as a source (docs/guides/sources.md)",
+            ObstacleKind::Contradiction => "upload only the newer one",
+            ObstacleKind::OldCluster => "the Cluster screen shows the progress of the upgrade",
+            ObstacleKind::ProgramSeats => "ask the vendor for more seats, or choose another type name",
+            ObstacleKind::InvalidTerms
+            | ObstacleKind::OtherServer { .. }
+            | ObstacleKind::PossibleDouble { .. }
+            | ObstacleKind::AccountLimit => "",
+        };
+        let mut problem = Problem::bad_input(obstacle.message);
+        hint.clone_into(&mut problem.error.hint);
+        problem
+    }
+}

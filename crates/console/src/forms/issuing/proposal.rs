@@ -1,0 +1,176 @@
+//! The licenses that a form would issue, and their preview.
+
+use std::collections::BTreeSet;
+
+use hyper::{Method, StatusCode};
+use quartermaster_api::response::Response;
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_presentation::issuing::{Outcome, UnsignedLicense, name_and_id, scratch_key};
+use quartermaster_presentation::license_grants::grants;
+use quartermaster_types::api::{License, LicenseState, LicenseWarnings, LicenseWarningsQuery};
+use serde_json::json;
+
+use super::copies::Question;
+use super::{blocking, internal};
+use crate::api::{Call, Problem, Result, body};
+use crate::forms::action::{Action, fingerprint};
+use crate::forms::preview;
+use crate::screens::licenses;
+use crate::url::Url;
+use crate::view::{Block, Cell, Input, Notice, Section, Table, Tone, joined, sentence};
+use crate::visit::Visit;
+
+#[derive(Default)]
+pub(in crate::forms) struct Proposal {
+    pub(super) rows: Vec<Row>,
+    /// The licenses to install, in order.
+    pub(super) changes: Vec<Change>,
+    pub(super) questions: Vec<Question>,
+    pub(super) notes: Vec<String>,
+    /// The installed licenses that a vendor's server no longer lists.
+    pub(super) leftovers: Vec<License>,
+    pub(super) has_copies: bool,
+}
+
+/// What happens to one license.
+pub(super) struct Row {
+    pub(super) outcome: Outcome,
+    pub(super) name: String,
+    pub(super) file: String,
+    pub(super) license: Option<License>,
+    /// What it replaces, or why it is skipped.
+    pub(super) detail: String,
+}
+
+#[derive(Clone)]
+pub(super) struct Change {
+    /// The name for messages.
+    pub(super) name: String,
+    /// A text that stays the same for as long as the license's terms do.
+    pub(super) terms: String,
+    pub(super) unsigned: UnsignedLicense,
+}
+
+impl Proposal {
+    pub(in crate::forms) fn changes_nothing(&self) -> bool {
+        self.changes.is_empty()
+    }
+
+    /// Identifies the changes. Returns `None` if there is nothing to confirm, or a question is still open.
+    pub(in crate::forms) fn fingerprint(&self) -> Option<String> {
+        if self.changes_nothing() || self.questions.iter().any(|question| question.chosen.is_none()) {
+            return None;
+        }
+
+        let changes: Vec<_> = self.changes.iter().map(|new| (&new.name, &new.terms, &new.unsigned.replaced)).collect();
+        Some(fingerprint(json!(changes).to_string().as_bytes()))
+    }
+
+    pub(in crate::forms) fn inputs(&self) -> Vec<Input> {
+        self.questions.iter().map(Question::input).collect()
+    }
+
+    /// Lets the API judge the changes as if their keys were trusted, and returns its response and its warnings. Fails
+    /// if it would refuse one of them. `url` may ask for more than the warnings.
+    pub(super) async fn judge(&self, visit: &Visit, url: Url) -> Result<(Response, Vec<String>)> {
+        let changes = self.changes.clone();
+        let query = blocking(move || {
+            let mut keys = BTreeSet::new();
+            let mut licenses = Vec::new();
+            for Change { unsigned, .. } in changes {
+                let key = scratch_key(unsigned.algorithm()).map_err(internal)?;
+                keys.insert(key.public().map_err(internal)?.to_pem());
+                licenses.push(unsigned.sign(key)?);
+            }
+            Ok(json!(LicenseWarningsQuery { licenses, assumed_keys: Vec::from_iter(keys) }).to_string())
+        });
+
+        let call = Call::new(Method::POST, url.with("shows_replaced", true), query.await?);
+        let response = visit.api.write(&call).await?;
+        let LicenseWarnings { warnings, refused, .. } = body(&response)?;
+        if let Some(refusal) = refused.first() {
+            let message = format!("cannot install {}: {}", self.changes[refusal.index].name, refusal.message);
+            return Err(Problem::new(StatusCode::CONFLICT, message));
+        }
+        Ok((response, warnings.iter().map(|text| sentence(&visit.clock.localize(text))).collect()))
+    }
+
+    /// Returns the sections of the preview. The effects are only known once all questions are answered.
+    pub(in crate::forms) async fn sections(&self, visit: &Visit, action: &Action) -> Result<Vec<Section>> {
+        let rows = self.rows.iter().map(|row| row.cells(visit));
+        let list = Section::new("The licenses")
+            .block(Table::new(&["License", "Result", "Grants", "Expires"], rows).or("There are none."))
+            .blocks(self.notes.iter().map(|note| Block::text(sentence(note))))
+            .blocks(self.notices(visit).into_iter().map(Block::Notice));
+        if self.fingerprint().is_none() {
+            return Ok(vec![list]);
+        }
+
+        let mut url = preview::dry_run_url(visit, action, Url::api("license-warnings"));
+        // The license that is being renewed may have been replaced since the form was opened.
+        if action.subject.load(visit).await.is_err() {
+            url = url.with("instead_of", "");
+        }
+        let (response, warnings) = self.judge(visit, url).await?;
+        let effects = preview::effects(visit, action, &response).await;
+        Ok(preview::consequences(&warnings).into_iter().chain([list]).chain(effects).collect())
+    }
+
+    fn notices(&self, visit: &Visit) -> Vec<Notice> {
+        let mut notices = Vec::new();
+        for license in &self.leftovers {
+            let name = name_and_id(license);
+            let amount = joined(grants(license));
+            let text = format!("License {name} is not among the server's current licenses, but still adds {amount}.");
+            let notice = Notice::new(Tone::Warning, text).more("Remove it, unless it belongs to another server.");
+            notices.push(notice.link("See the license", Url::page("license").with("name", &license.id)));
+        }
+        if self.changes_nothing() {
+            notices.push(Notice::new(Tone::Info, "There is nothing to install."));
+            return notices;
+        }
+
+        if self.has_copies {
+            notices.push(Notice::new(Tone::Info, "The vendor's signature is not checked.").more(
+                "The cluster signs a copy of the terms with a new key. A copy licenses none of the vendor's products.",
+            ));
+        }
+        if !visit.may(Right::ManageTrust) {
+            let notice = Notice::new(Tone::Bad, "You cannot confirm this without the `manage_trust` permission.");
+            notices.push(notice.more("The cluster has to trust a new key. Ask an administrator to submit this form."));
+        } else if self.fingerprint().is_none() {
+            notices.push(Notice::new(Tone::Warning, "This needs your decision.").more("Choose below to continue."));
+        }
+        notices
+    }
+}
+
+impl Row {
+    pub(super) fn new(outcome: Outcome, name: &str, file: &str) -> Row {
+        Row { outcome, name: name.to_owned(), file: file.to_owned(), license: None, detail: String::new() }
+    }
+
+    pub(super) fn set_replaced(&mut self, replaced: &[&License]) {
+        if !replaced.is_empty() {
+            self.detail = format!("it replaces {}", joined(replaced.iter().copied().map(name_and_id)));
+        }
+    }
+
+    fn cells(&self, visit: &Visit) -> Vec<Cell> {
+        let result = match self.outcome {
+            Outcome::Created => "Will be added",
+            Outcome::Replaced => "Will be installed",
+            Outcome::Unchanged => "Unchanged",
+            Outcome::Skipped => "Skipped",
+        };
+        let name = Cell::text(&self.name).note(&self.file);
+        let result = Cell::text(result).note(sentence(&visit.clock.localize(&self.detail)));
+        let Some(license) = &self.license else { return vec![name, result, Cell::text(""), Cell::text("")] };
+
+        let mut amount = licenses::entitlements(visit, license);
+        if license.state == LicenseState::NotYetValid {
+            amount = amount.note(format!("From {}.", visit.clock.minute(license.starts)));
+        }
+        vec![name, result, amount, visit.clock.end(license.expires)]
+    }
+}
