@@ -1,7 +1,9 @@
-"""Verify a Quartermaster seat proof. Needs Python 3.10+ and `cryptography` 38+.
+"""Verify a Quartermaster seat proof. Needs Python 3.9+ and `cryptography` 38+.
 
 Run it as a command, or copy it and call `verify`. The numbers are the checks in docs/reference/proofs.md, "Verify a proof".
 """
+
+from __future__ import annotations
 
 import argparse
 import json
@@ -12,7 +14,7 @@ import time
 from base64 import b64decode
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import date, datetime, timezone
+from datetime import date, datetime, timedelta, timezone
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, TypeVar
@@ -53,6 +55,14 @@ def millis(text: str) -> int:
     return int(datetime.strptime(re.sub(r"\.\d+", "", text), "%Y-%m-%dT%H:%M:%S%z").timestamp()) * 1000
 
 
+def last_second(end_ms: float) -> str | None:
+    """Format the second before an end, which may be infinite."""
+    try:
+        return f"{datetime(1970, 1, 1) + timedelta(milliseconds=end_ms - 1000):%Y-%m-%dT%H:%M:%SZ}"
+    except OverflowError:
+        return None
+
+
 class License:
     """One of the proof's licenses, with its seats of one type. Trust it only if `signed` is true."""
 
@@ -65,6 +75,7 @@ class License:
                 key.verify(signature, payload)
                 self.signed = True
         claims = json.loads(payload)
+        self.owner = typed(claims.get("owner", ""), str)
         self.sites = strings(claims.get("sites", []))
         self.features = set(strings(claims.get("features", [])))
         self.starts = millis(claims["starts"])
@@ -115,7 +126,10 @@ def verify(
     renewal: bool = False,
     now_ms: int | None = None,
 ) -> dict[str, Any]:
-    """Return "verdict": "valid" with `seat`, `features`, `valid_for_ms` and `next_proof_in_ms`, or {"verdict": reason}.
+    """Return "verdict": "valid" with the seat's terms, or {"verdict": reason}.
+
+    The terms are `seat`, `owner`, `features`, `expires`, `valid_for_ms` and `next_proof_in_ms`. `expires` is the last
+    licensed second in RFC 3339 format, or None if the licenses never expire.
 
     `issuers` are your public keys as PEM. `nonce` is None for a saved proof. `renewal`: not the seat's first proof.
     Count `valid_for_ms` from your request, and check yourself that a renewal has the same `seat`.
@@ -187,8 +201,8 @@ def verify(
 
     grace = 0 if saved else min(lic.grace for lic in named)
     end = min(now + lease + grace, licensed_until)
-    times = {"valid_for_ms": end - now, "next_proof_in_ms": lease // 3}
-    return {"verdict": "valid", "seat": number, "features": sorted(features), **times}
+    times = {"expires": last_second(licensed_until), "valid_for_ms": end - now, "next_proof_in_ms": lease // 3}
+    return {"verdict": "valid", "seat": number, "owner": named[0].owner, "features": sorted(features), **times}
 
 
 def main() -> int:

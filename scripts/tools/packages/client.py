@@ -66,6 +66,11 @@ def wheel(stem: str, platforms: list[str], binary: bytes, licenses: Files) -> by
     )
     tags = [f"Tag: py3-none-{platform}" for platform in platforms]
     files[f"{info}/WHEEL"] = text_file("Wheel-Version: 1.0", "Generator: quartermaster", "Root-Is-Purelib: false", *tags)
+    return pack_wheel(info, files)
+
+
+def pack_wheel(info: str, files: Files) -> bytes:
+    """Adds the list of files to the directory `info`, and returns the archive."""
     files[f"{info}/RECORD"] = text_file(*(record_line(name, data) for name, (data, _) in files.items()), f"{info}/RECORD,,")
 
     content = io.BytesIO()

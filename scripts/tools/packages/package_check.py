@@ -115,7 +115,7 @@ def check_accounts(lib: Path) -> None:
 def check_checksums(folder: Path) -> None:
     checked = output("env", "-C", folder, "sha256sum", "--check", "--strict", "SHA256SUMS").splitlines()
     files = [f"{path.name}: OK" for path in folder.glob("quartermaster*")]
-    expect(sorted(checked) == sorted(files) and len(files) == 4, f"SHA256SUMS covers all four files: {checked}")
+    expect(sorted(checked) == sorted(files) and len(files) == 5, f"SHA256SUMS covers all five files: {checked}")
 
 
 def check_sbom(file: Path, binary: Path, version: str) -> None:

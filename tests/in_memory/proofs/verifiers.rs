@@ -57,12 +57,18 @@ impl Verifiers {
         python.write_line(&question.to_string());
         let line = python.read_line();
         let [example, of_release, of_0_4]: [Value; 3] = serde_json::from_str(&line).expect("three results");
-        assert_eq!(of_0_4, example, "{question}");
+        for (field, value) in of_0_4.as_object().expect("an object") {
+            assert_eq!(&example[field], value, "{question}");
+        }
 
         assert_eq!(example["verdict"], code, "{question}");
         if let Ok(verified) = &ours {
             let (valid_for_ms, features) = (millis(verified.valid_for), json!(verified.features));
             assert_eq!((example["valid_for_ms"].as_u64(), &example["features"]), (Some(valid_for_ms), &features));
+            assert_eq!(example["owner"], verified.owner);
+            let expires: Option<Timestamp> = serde_json::from_value(example["expires"].clone()).expect("a time");
+            let seconds = |time: Timestamp| time.millis() / 1_000;
+            assert_eq!(expires.map(seconds), verified.expires.map(seconds), "{question}");
             assert_eq!(of_release["features"], features, "{of_release} for {question}");
             assert!(of_release["valid_for_ms"].as_u64() >= Some(valid_for_ms), "{of_release} for {question}");
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use quartermaster_testkit::require;
+use quartermaster_testkit::{client_library, require};
 use serde_json::json;
 use steps::Step;
 use terminal::{KILL_LEADER, Terminal};
@@ -84,6 +84,12 @@ fn follow_as_admin(path: &str) {
 
     let mut terminal = Terminal::with_dev_node(NOON);
     terminal.run("quartermaster login --addr http://127.0.0.1:8089 --user admin").succeeds();
+    if read(path).contains("python3 solver.py") {
+        require!(Library("cryptography-51.0.1"));
+        // Python finds modules next to the program, so this takes the place of pip.
+        terminal.run(&format!("cp -r '{ROOT}/examples/solver.py' '{ROOT}/python/quartermaster_seat' .")).succeeds();
+        terminal.run(&format!("cp -rs '{}'/* .", client_library("cryptography-51.0.1").display())).succeeds();
+    }
     terminal.follow(&steps_of(path));
 }
 

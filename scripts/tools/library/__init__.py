@@ -1,0 +1,8 @@
+"""Tests of the Python library, as installed from its wheel, against real nodes.
+
+install    the ways to install it
+customer   a cluster with a vendor's license, and the programs that run against it
+holder     the program that most tests run
+rules      the life of a seat
+transport  addresses, TLS, proxies and failing nodes
+"""
