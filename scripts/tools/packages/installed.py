@@ -164,8 +164,8 @@ def make_packages(work: Path) -> None:
         system("scripts/package", work / folder, show=True)
     names = sorted(path.name for path in (work / "packages").iterdir())
     same, *_ = filecmp.cmpfiles(work / "packages", work / "again", names, shallow=False)
-    # There are three packages, the SBOM and the checksums.
-    expect(len(names) == 5 and same == names, f"the same input gives the same bytes of {names}")
+    # There are three packages, the wheel, the SBOM and the checksums.
+    expect(len(names) == 6 and same == names, f"the same input gives the same bytes of {names}")
 
 
 def make_released(work: Path, binary: Path) -> None:
