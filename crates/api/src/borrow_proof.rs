@@ -2,13 +2,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quartermaster_core::domain::seat::Session;
+use quartermaster_core::domain::seat::{Session, cover};
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::borrow_proof::{Borrowed, FORMAT};
+use quartermaster_presentation::borrow_proof::{Borrowed, FORMAT, STAYS_BORROWED};
 use quartermaster_system::identity::IdentityError;
-use quartermaster_types::api::BorrowProof;
+use quartermaster_types::api::{BorrowProof, Timestamp};
 
 use super::Context;
+use crate::response::Response;
 
 /// Creates the proof for a borrowed session; `None` when this node has no certificate to sign with.
 ///
@@ -38,4 +39,13 @@ pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<Bo
         signature: STANDARD.encode(signature),
         certificate,
     }))
+}
+
+/// Adds a warning to the response if the seat stays borrowed until its proof ends.
+pub(crate) fn warn_if_kept(response: Response, state: &State, id: u64) -> Response {
+    let Some(until) = cover::stays_borrowed_until(state, id).map(Timestamp::from) else { return response };
+    response.with_warning(&format!(
+        "{STAYS_BORROWED} {until}, because its license is site-bound; \
+         a return, a release or a shorter borrow does not free it sooner"
+    ))
 }

@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 /// The name of the proof format.
 pub const FORMAT: &str = "quartermaster-borrow-1";
 
+/// The beginning of the warning about a seat that stays borrowed. The response to a return has no body, so `seat return`
+/// looks for these words, and they must not change.
+pub const STAYS_BORROWED: &str = "the seat stays borrowed until";
+
 /// The statement of a proof. The signature covers its JSON, with the fields in this order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Borrowed {

@@ -1,4 +1,4 @@
-"""Borrowed seats of a site-bound license, which rules 13 free before their proofs end (in the fixtures since 0.9).
+"""Borrowed seats of a site-bound license, which rules 13 free early and rules 14 keep (in the fixtures since 0.9).
 
 `check` runs a later build, and the other functions run the release.
 """
@@ -60,8 +60,30 @@ def end_early(client: Client, seat_type: str) -> None:
     expect_equal(after["ends"] < before["ends"], True, "whether a shorter borrow ends earlier")
 
 
+def keep(client: Client, seat_type: str) -> None:
+    """Sends the requests of `end_early` for one borrowed seat of a new type, and checks that they leave its end unchanged."""
+    install(client, seat_type)
+    taken = client.call(201, "POST", "/api/v1/sessions", {"type": seat_type, "client": "shortened", "token": True})
+    seat = taken["seat"]
+    borrow(client, seat, days=6)
+    [before] = sessions(client, seat_type)
+
+    client.call(204, "DELETE", f"/api/v1/sessions/{seat}")
+    client.call(409, "POST", f"/api/v1/sessions/{seat}/release", {"even_borrowed": True})
+    borrow(client, seat, days=2)
+    client.call(200, "DELETE", "/svc/authenticatedUsers/admin", who="nobody", nuix_auth_token=taken["token"])
+    expect_equal([one["ends"] for one in sessions(client, seat_type)], [before["ends"]], "the end of a seat that stays borrowed")
+
+
+def try_to_end_early(client: Client, seat_type: str) -> None:
+    if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 14:
+        keep(client, seat_type)
+    else:
+        end_early(client, seat_type)
+
+
 def make(client: Client) -> None:
-    end_early(client, SEAT_TYPE)
+    try_to_end_early(client, SEAT_TYPE)
     client.call(201, "POST", "/api/v1/sessions", {"type": SEAT_TYPE, "client": "travelling"})
     client.command(0, "seat", "borrow", "travelling", "--for", "5d", "--out", client.home / BORROW_PROOF)
 

@@ -92,8 +92,7 @@ class Workload:
             self.repeat_revocations(client)
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 13:
             rules_13.replace_renewal(client, f"renewal-{self.rounds}")
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] == 13:
-            borrowed_seats.end_early(client, f"portable-{self.rounds}")
+            borrowed_seats.try_to_end_early(client, f"portable-{self.rounds}")
         client.check()
 
         for node in self.cluster.members:

@@ -105,12 +105,12 @@ async fn borrows_without_a_site_end_with_the_seats_or_workers_of_a_top_up_too() 
 }
 
 #[tokio::test]
-async fn the_workers_of_a_returned_seat_count_until_its_proof_ends() {
+async fn the_workers_of_an_ended_seat_count_until_its_proof_ends() {
     require!(Library("cryptography-51.0.1"));
 
     let mut site = Site::new(NEWEST_RULES, &[(5, 40, json!({}))]);
     site.borrow(Some(30), 7 * DAY).await;
-    site.give_back(1);
+    site.customer.revoke(1);
     assert_eq!(site.start(Some(11)).await, "overused");
     let refusal = Refusal::NoWorkersLeft { seat_type: "solver".into(), asked: 11, free: 10, workers: 40 };
     let borrow = Command::Seat(SeatCommand::Borrow { id: 2, for_ms: DAY });
@@ -169,7 +169,7 @@ async fn a_smaller_issue_keeps_the_oldest_programs_and_counts_saved_proofs() {
     let issue = |number: u64| json!({"id": CONTRACT, "issue": number});
     let mut site = Site::new(NEWEST_RULES, &[(5, 0, issue(1))]);
     site.borrow(None, 2 * DAY).await;
-    site.give_back(1);
+    site.customer.revoke(1);
     for _ in 0..3 {
         site.start(None).await;
     }

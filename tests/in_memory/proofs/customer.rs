@@ -56,7 +56,7 @@ pub(super) fn saved() -> Expected {
 }
 
 pub(super) struct Customer {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     token: String,
     site: String,
     /// The true time, which programs use to verify proofs.
@@ -133,6 +133,16 @@ impl Customer {
         let checkout =
             Checkout { seat_type, workers, overflow_policy: OverflowPolicy::Clamp, hash: None, queue, address, client };
         self.seat(SeatCommand::Checkout { request: checkout, short_lease: false }).then(|| self.state().seats.last)
+    }
+
+    /// Gives a seat a token and revokes that, which ends even a seat that stays borrowed.
+    pub(super) fn revoke(&self, id: u64) {
+        let (_, hash) = token::fresh().expect("a token");
+        if self.seat(SeatCommand::Claim { id, hash }) {
+            let token = self.state().seats.sessions[&id].token.expect("a token");
+            assert!(self.accepts(Command::User(UserCommand::RevokeToken { id: token })));
+            assert!(!self.state().seats.sessions.contains_key(&id));
+        }
     }
 
     pub(super) async fn proof(&self, id: u64) -> String {

@@ -6,7 +6,7 @@ use quartermaster::client::{Expected, Verified};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::LicenseId;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::RULES_8;
+use quartermaster_core::domain::state::{RULES_8, RULES_14};
 use quartermaster_types::duration::millis;
 use serde_json::json;
 
@@ -84,11 +84,14 @@ impl History<'_> {
             }
             28..45 => {
                 let for_ms = self.dice.pick(&[10 * MINUTE, 2 * DAY, 7 * DAY, 7 * DAY, 60 * DAY]);
-                self.customer.seat(SeatCommand::Borrow { id, for_ms });
+                self.request(id, SeatCommand::Borrow { id, for_ms });
                 self.prove(id).await;
             }
-            45..53 => drop(self.customer.seat(SeatCommand::Return { id, ending: None })),
-            53..57 => drop(self.customer.seat(SeatCommand::Release { id, even_borrowed: true })),
+            45..53 => self.request(id, SeatCommand::Return { id, ending: None }),
+            53..57 => {
+                self.request(id, SeatCommand::Release { id, even_borrowed: true });
+                self.customer.revoke(id);
+            }
             57..63 => self.buy(now - DAY),
             63..71 => {
                 let ends = self.next_end().unwrap_or(now + DAY);
@@ -111,6 +114,20 @@ impl History<'_> {
                 self.prove(id).await;
             }
             _ => self.pass_time().await,
+        }
+    }
+
+    /// Sends a command about a seat. Since rules 14, none makes a borrowed seat end sooner.
+    fn request(&self, id: u64, command: SeatCommand) {
+        let before = self.customer.state();
+        self.customer.seat(command);
+
+        let borrowed = before.seats.sessions.get(&id).filter(|session| session.borrowed && session.is_alive(&before));
+        if let Some(borrowed) = borrowed
+            && before.rules >= RULES_14
+        {
+            let ends = self.customer.state().seats.sessions.get(&id).map(|session| session.ends);
+            assert!(ends >= Some(borrowed.ends), "{borrowed:?} now ends at {ends:?}");
         }
     }
 

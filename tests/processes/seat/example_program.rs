@@ -53,7 +53,7 @@ pub(crate) fn license(cluster: &Cluster, changes: &Value) {
 }
 
 /// Cluster time in so many seconds, without its fraction.
-fn time_after(cluster: &Cluster, seconds: u64) -> Timestamp {
+pub(crate) fn time_after(cluster: &Cluster, seconds: u64) -> Timestamp {
     cluster.write("POST", "/api/v1/tokens", &json!({"label": "moves the time on"}));
     let now: Timestamp = serde_json::from_value(cluster.view(0)["time"].clone()).expect("a time");
     Timestamp::from_millis((now.millis() / 1_000 + seconds) * 1_000)
@@ -150,13 +150,18 @@ fn a_borrowed_seat_works_offline_and_is_held_until_it_expires() {
     let (machine, proof) = (fs::read_to_string("/proc/sys/kernel/hostname").expect("a name"), cluster.path("saved"));
     let seat = |line: &str| cluster.run(&format!("seat {line}"));
     seat("rules solver --borrow-seats 100").succeeds();
-    seat(&format!("take solver --client {}", machine.trim())).succeeds();
+    seat(&format!("take solver --client {} --token-out seat.token", machine.trim())).succeeds();
     seat(&format!("proof 1 --out {}", proof.display())).succeeds();
     assert_refused(solver(&cluster).env("SOLVER_PROOF", &proof), "not borrowed");
     seat("borrow 1 --for 3d").prints_to_stderr("allows borrowing for at most 2d");
-    for words in ["borrow 1 --for 2d", &format!("proof 1 --out {}", proof.display()), "return 1"] {
-        seat(words).succeeds();
-    }
+    seat(&format!("borrow 1 --for 2d --out {}", proof.display())).succeeds();
+    seat("proof 1 --out separate").succeeds();
+    solver(&cluster).env("SOLVER_PROOF", cluster.path("separate")).run().succeeds();
+
+    // A seat ends with its token, but its proof still counts.
+    let tokens = cluster.get(0, "/api/v1/tokens");
+    let token = tokens["items"].as_array().into_iter().flatten().find(|token| token["kind"] == "seat");
+    cluster.run(&format!("token revoke {}", token.expect("the seat's token")["id"])).succeeds();
     assert_refused(solver(&cluster), "2 seats or workers are held or borrowed, but the licenses grant only 1");
     cluster.nodes[0].kill();
     assert_eq!(solver(&cluster).env("SOLVER_PROOF", &proof).run().succeeds().stdout().trim(), "solving without a GPU");

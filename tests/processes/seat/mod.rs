@@ -1,5 +1,6 @@
 //! Seats, the jobs that hold them, and their proofs.
 
+mod borrowing;
 pub(crate) mod example_program;
 mod hangups;
 mod passwords;

@@ -15,7 +15,7 @@ use quartermaster_core::domain::job::{JobCommand, session_of};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::event::SeatEvent;
-use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, Session};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, Session, cover};
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Consistency, Page, Reply, Unavailable};
 use serde_json::json;
@@ -26,7 +26,7 @@ use super::schema::{LoginResponse, Media, Members};
 use crate::auth::{AuthError, Caller, token};
 use crate::error::{ApiError, BadRequest};
 use crate::router::Result;
-use crate::{Call, checkout_metrics, idempotency_key, login, submit};
+use crate::{Call, borrow_proof, checkout_metrics, idempotency_key, login, submit};
 
 /// How long a forced logout waits for the session's jobs: Nuix tries three times, five seconds apart.
 const FORCED_LOGOUT_WAIT: Duration = Duration::from_secs(15);
@@ -157,10 +157,15 @@ pub(super) async fn logout(call: &mut Call) -> Result {
     if forced && is_open(&reply.view.state, session) {
         wait_until_ended(call, session).await?;
     }
-    Ok(render(StatusCode::OK, media, &json!({"success": true})))
+    let response = render(StatusCode::OK, media, &json!({"success": true}));
+    Ok(borrow_proof::warn_if_kept(response, &reply.view.state, session))
 }
 
+/// Returns true if a forced logout still has to wait. If the seat stays borrowed, it waits only for the jobs.
 fn is_open(state: &State, session: u64) -> bool {
+    if cover::stays_borrowed_until(state, session).is_some() {
+        return state.jobs.open_of(session).next().is_some();
+    }
     state.seats.sessions.contains_key(&session)
 }
 

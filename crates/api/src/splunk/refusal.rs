@@ -145,6 +145,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         | Refusal::NameTaken { .. }
         | Refusal::SeatNotGranted { .. }
         | Refusal::SeatIsBorrowed { .. }
+        | Refusal::SeatStaysBorrowed { .. }
         | Refusal::BorrowBeyondLimit { .. }
         | Refusal::BorrowBeyondLicense { .. }
         | Refusal::ReadingStale { .. }

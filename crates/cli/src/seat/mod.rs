@@ -19,6 +19,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest, SeatState};
 use quartermaster_client::{Client, ClientError, Reply, Request};
+use quartermaster_presentation::borrow_proof::STAYS_BORROWED;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration::millis;
 use quartermaster_types::quantity;
@@ -51,9 +52,9 @@ Examples:
   quartermaster seat unbind sim
   quartermaster seat borrow 17 --for 48h --out laptop.proof
   quartermaster seat verify laptop.proof --ca ca.pem
-  quartermaster seat proof 17 --out laptop.proof
   quartermaster seat verify laptop.proof --issuer vendor.pem.pub --released 2027-03-01 \\
       --type solver --client laptop
+  quartermaster seat proof 17 --nonce 5f3a9c0e --out fresh.proof
   quartermaster seat history review -o json";
 
 #[derive(Debug, Subcommand)]
@@ -97,7 +98,8 @@ pub(super) enum SeatCommand {
     Release {
         /// Session id, user name or client name
         id: String,
-        /// Release the seat even if it is borrowed; its holder can keep working offline until the proof expires
+        /// Release the seat even if it is borrowed, unless its license is site-bound; its holder can keep working
+        /// offline until the proof expires
         #[arg(long)]
         even_borrowed: bool,
     },
@@ -131,13 +133,16 @@ pub(super) enum SeatCommand {
         name: String,
     },
     /// Borrow your seat for offline use, until a fixed time
+    ///
+    /// A seat of a vendor's site-bound license stays borrowed until that time. Returning it or borrowing it again for
+    /// less does not free it sooner, and an operator cannot release it. Use --dry-run to see whether this applies.
     Borrow {
         /// Session id, user name, client name, or the type of which you have one seat
         id: String,
         /// How long to borrow the seat, such as 12h or 7d
         #[arg(long = "for", value_name = "TIME", value_parser = warnings::parse_duration)]
         span: Duration,
-        /// Write the signed proof to this file
+        /// Write the signed proof to this file, for `seat verify` or the vendor's program
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
@@ -287,12 +292,7 @@ impl SeatCommand {
                 }
                 out.one(&seat, &SESSION)
             }
-            SeatCommand::Return { id } => {
-                let (client, id) = session(context, id).await?;
-                as_holder(context, &client, Request::return_session(id)).await?;
-                out.say(&format!("returned {id}"));
-                Ok(())
-            }
+            SeatCommand::Return { id } => return_seat(context, id).await,
             SeatCommand::Release { id, even_borrowed } => {
                 let client = context.client.connect()?;
                 let id = labels::seat(&client, id).await?;
@@ -385,15 +385,35 @@ async fn session(context: &Context, name: String) -> Result<(Client, u64), Failu
     labels::own_seat(&client, name).await.map(|id| (client, id))
 }
 
-/// Sends a request about the caller's own seat. A seat token is deleted when its session ends, so a node then reports
-/// invalid credentials instead of an ended session. A hint explains that.
+/// Sends a request about the caller's own seat.
 async fn as_holder(context: &Context, client: &Client, request: Request) -> Result<Reply, Failure> {
-    client.send(request).await.map_err(|error| match error {
+    client.send(request).await.map_err(|error| holder_failure(context, error))
+}
+
+/// Converts the error of a request about the caller's own seat. A seat token is deleted when its session ends, so a node
+/// then reports invalid credentials instead of an ended session. A hint explains that.
+fn holder_failure(context: &Context, error: ClientError) -> Failure {
+    match error {
         ClientError::Refused { status: 401, .. } if context.client.has_token() => {
             Failure::from(error).hint("if you used a seat's token, that session has ended; take a new seat")
         }
         other => other.into(),
-    })
+    }
+}
+
+/// Returns a seat, and confirms that unless the node warns that the seat stays borrowed.
+async fn return_seat(context: &Context, name: String) -> Result<(), Failure> {
+    let (client, id) = session(context, name).await?;
+    let sent = client.send_for_warnings(Request::return_session(id)).await;
+    let (_, node_warnings) = sent.map_err(|error| holder_failure(context, error))?;
+
+    for warning in &node_warnings {
+        warnings::warn(warning);
+    }
+    if !node_warnings.iter().any(|warning| warning.starts_with(STAYS_BORROWED)) {
+        context.out.say(&format!("returned {id}"));
+    }
+    Ok(())
 }
 
 /// Borrows a seat. That cannot be undone, because a proof cannot be revoked, so the file is checked first.
@@ -412,10 +432,10 @@ async fn borrow(context: &Context, name: String, span: Duration, file: Option<&P
         Err(error) => return Err(borrow_failure(&client, error).await),
     };
 
-    match proof::save(context, borrowed, file) {
-        Err(failure) if !is_dry_run && failure != Failure::broken_pipe() => Err(failure.hint(format!(
-            "seat {id} is borrowed nevertheless; repeat the command to get its proof, or run: quartermaster seat return {id}"
-        ))),
+    match proof::save(context, &client, borrowed, file).await {
+        Err(failure) if !is_dry_run && failure != Failure::broken_pipe() => {
+            Err(failure.hint(format!("seat {id} is borrowed nevertheless; repeat the command to get its proof")))
+        }
         result => result,
     }
 }

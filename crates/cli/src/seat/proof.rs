@@ -1,33 +1,42 @@
 //! Saves the proof of a borrowed seat, and verifies proofs offline (`seat verify`).
 //!
-//! There are two kinds of proof. A *borrow proof*, from `seat borrow`, says that the seat may be used offline until a
-//! fixed time, and is verified with the cluster's CA. A proof from `seat proof` shows a vendor's program that the seat
-//! is covered by that vendor's licenses, and is verified with the vendor's key (`--issuer`).
+//! There are two kinds of proof. A *borrow proof* says that the seat may be used offline until a fixed time, and is
+//! verified with the cluster's CA. A *seat proof* shows a vendor's program that the seat is covered by that vendor's
+//! site-bound licenses, and is verified with the vendor's key (`--issuer`). For a seat of such a license, `seat borrow`
+//! saves both in one file.
 
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use quartermaster_client::types::{BorrowAnswer, BorrowProof};
-use quartermaster_client::{self, Expected, Program};
+use quartermaster_client::types::{
+    BorrowAnswer, BorrowProof, SEAT_PROOF_TITLE, SeatProof, SeatStatement, SignedClaims,
+};
+use quartermaster_client::{Client, ClientError, Expected, PROOF_BYTES, Program, Request};
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::borrow_proof::{Borrowed, FORMAT};
 use quartermaster_presentation::fields::{name, pointer};
 use quartermaster_system::identity;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
 use super::SESSION;
 use super::vendor::{self, Vendor};
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, Response, files, print};
 
-/// Maximum size of a borrow proof in bytes. It contains only a certificate and a few names.
-const MAX_BORROW_PROOF_BYTES: usize = 64 << 10;
+/// The field that `seat borrow` adds to a seat proof. Verifiers of seat proofs ignore it.
+#[derive(Deserialize)]
+struct Attachment {
+    borrow: Option<BorrowProof>,
+}
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// Proof file: from `seat borrow` (use --ca), or from `seat proof` (use --issuer)
+    /// Proof file: from `seat borrow` (use --ca, or --issuer for a site-bound license), or from `seat proof` (use --issuer)
     file: PathBuf,
     #[command(flatten)]
     vendor: Vendor,
@@ -64,7 +73,7 @@ impl Verify {
         }
 
         let authority = context.client.authority()?;
-        let text = files::read_text(&self.file, MAX_BORROW_PROOF_BYTES)?;
+        let text = files::read_text(&self.file, PROOF_BYTES)?;
         let output = verdict(&authority, &text, crate::now())?;
         context.out.one(&output, &FIELDS)
     }
@@ -77,14 +86,14 @@ impl Verify {
         let mut expected = Expected::borrowed(seat_type, client);
         expected.nonce = self.nonce;
         expected.is_renewal = self.renewal;
-        let verified = program.verify(&files::read(&self.file, quartermaster_client::PROOF_BYTES)?, &expected);
+        let verified = program.verify(&files::read(&self.file, PROOF_BYTES)?, &expected);
         vendor::show(context, verified)
     }
 }
 
 /// Verifies a borrow proof and returns its contents. Fails if the proof has expired.
 fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
-    let proof: BorrowProof = serde_json::from_str(text)
+    let proof = parse_borrow_proof(text)
         .map_err(|error| invalid(quartermaster_types::text::without_values(&error.to_string())))?;
     if proof.format != FORMAT {
         return Err(invalid(format!("its format is not {FORMAT}")));
@@ -115,12 +124,25 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     }))
 }
 
+/// Parses a borrow proof, which is either attached to a seat proof or the whole text.
+fn parse_borrow_proof(text: &str) -> serde_json::Result<BorrowProof> {
+    match serde_json::from_str::<Attachment>(text)?.borrow {
+        Some(proof) => Ok(proof),
+        None => serde_json::from_str(text),
+    }
+}
+
 fn invalid(reason: impl std::fmt::Display) -> Failure {
     Failure::refused(format!("invalid proof: {reason}"))
 }
 
 /// Writes the proof to `file`, if there is one, and prints the rest of the response.
-pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Option<&Path>) -> Result<(), Failure> {
+pub(super) async fn save(
+    context: &Context,
+    client: &Client,
+    response: Response<BorrowAnswer>,
+    file: Option<&Path>,
+) -> Result<(), Failure> {
     if response.shortened {
         context.out.say("warning: the borrowing period was shortened, because no license covers all of it");
     }
@@ -132,6 +154,35 @@ pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Op
     if response.proof.is_none() {
         return Err(Failure::failed("the node that responded does not sign proofs"));
     }
-    files::write(file, format!("{:#}\n", response.part(pointer!(BorrowAnswer.proof))).as_bytes())?;
+
+    let borrow_proof = response.part(pointer!(BorrowAnswer.proof)).clone();
+    let saved = match site_bound_proof(client, response.seat.seat).await? {
+        Some(mut seat_proof) => {
+            seat_proof.insert("borrow".to_owned(), borrow_proof);
+            Value::Object(seat_proof)
+        }
+        None => borrow_proof,
+    };
+    files::write(file, format!("{saved:#}\n").as_bytes())?;
     context.out.one(&response.without(name!(BorrowAnswer.proof)), &SESSION)
+}
+
+/// Fetches the seat proof of a borrowed seat, and returns it if the seat counts against a site-bound license.
+async fn site_bound_proof(client: &Client, id: u64) -> Result<Option<Map<String, Value>>, Failure> {
+    let reply = match client.send(Request::seat_proof(id)).await {
+        // Nodes older than 0.3 have neither seat proofs nor site-bound licenses.
+        Err(ClientError::Refused { error, .. }) if error.code == "unknown_path" => return Ok(None),
+        reply => reply?,
+    };
+    let proof: SeatProof = reply.read()?;
+    let statement: SeatStatement =
+        serde_json::from_str(proof.statement.trim_start_matches(SEAT_PROOF_TITLE)).map_err(invalid)?;
+
+    // A proof has the claims of site-bound licenses only, but those may be renewals that have not begun.
+    let is_current = |claims: &SignedClaims| {
+        STANDARD.decode(&claims.payload).is_ok_and(|payload| statement.licenses.contains(&hex(&sha256(&[&payload]))))
+    };
+    // If none of them has room for the seat, the statement says that it has ended.
+    let is_covered = statement.ends_ms > statement.time_ms && proof.licenses.iter().any(is_current);
+    Ok(if is_covered { Some(reply.read()?) } else { None })
 }

@@ -112,7 +112,7 @@ impl fmt::Display for ProofError {
                 write!(
                     f,
                     "license {license} covers versions released until {releases_until}, but this version is newer: \
-                     wait for a seat under a newer license, if there is one, or ask the vendor to extend this license"
+                     ask the vendor to extend this license"
                 )
             }
             ProofError::Overused { held, licensed } => {

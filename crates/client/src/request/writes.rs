@@ -308,17 +308,20 @@ writes! {
         Request::post(["sessions", &id.to_string(), "claim"])
     }
 
-    /// Borrows one of the caller's seats for offline use.
+    /// Borrows one of the caller's seats for offline use. A seat of a site-bound license cannot be freed early. The
+    /// vendor's program needs its [seat proof](crate::Client::seat_proof), and not the proof in this response.
     fn borrow_session(id: u64, borrow: &BorrowRequest) -> BorrowAnswer {
         Request::post(["sessions", &id.to_string(), "borrow"]).json(borrow)
     }
 
-    /// Returns one of the caller's seats, or leaves the queue.
+    /// Returns one of the caller's seats, or leaves the queue. For a borrowed seat of a site-bound license, this succeeds,
+    /// but the seat stays borrowed until its proof ends.
     fn return_session(id: u64) {
         Request::delete(["sessions", &id.to_string()])
     }
 
-    /// Ends any user's session or queue entry. Requires the `manage_seats` right.
+    /// Ends any user's session or queue entry, except a borrowed seat of a site-bound license. Requires the
+    /// `manage_seats` right.
     fn release_session(id: u64, release: &ReleaseRequest) {
         Request::post(["sessions", &id.to_string(), "release"]).json(release)
     }

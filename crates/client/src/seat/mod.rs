@@ -253,7 +253,8 @@ impl Seat {
         }
     }
 
-    /// Releases the seat, unless it has already ended.
+    /// Releases the seat, unless it has already ended. A borrowed seat of a site-bound license stays borrowed until its
+    /// proof ends, which is not an error.
     ///
     /// # Errors
     /// Fails if no node is reachable. The seat then expires with its lease.

@@ -344,7 +344,8 @@ const RESERVATIONS: Field = field(
 const SEATS: &[Action] = &[
     Action {
         subject: Subject::Seat,
-        effect: "The seat goes to the next client in the queue. A program that is still using it may be stopped.",
+        effect: "The seat goes to the next client in the queue. A program that is still using it may be stopped. \
+                 A borrowed seat of a site-bound license stays borrowed until its proof ends.",
         ..action("return-seat", "Return seat", "Return", "returnSession")
     },
     Action {
@@ -358,7 +359,7 @@ const SEATS: &[Action] = &[
             "even_borrowed",
             "Even if it is borrowed",
             Kind::Flag,
-            "The borrower's seat proof stays valid until it expires.",
+            "The borrower's proof stays valid until it expires. This does not work for a site-bound license.",
         )],
         effect: "The session ends immediately, and its seat goes to the next client in the queue.",
         confirm: Confirm::Name,

@@ -21,7 +21,7 @@ const DEFINITIONS: &[(&str, &str)] = &[
     ("Available", "Seats that a job without a reservation could get now."),
     ("Held for", "The time since the seat was granted."),
     ("Waiting", "Clients in the queue for a seat."),
-    ("Borrowed", "Held seats that are borrowed for offline use. Their proofs stay valid until they expire."),
+    ("Borrowed", "Held seats that are borrowed for offline use. Those of a site-bound license cannot be freed early."),
     ("Reserved", "Free seats that are reserved for a user or a group."),
     ("Peak", "The highest number of seats held at the same time on that day."),
     (

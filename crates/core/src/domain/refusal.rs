@@ -354,4 +354,6 @@ pub enum Refusal {
         /// Number of requested tokens. If it exceeds the limit, waiting cannot help.
         asked: u64,
     },
+    /// The seat is borrowed under a site-bound license, so it cannot be released, even with `even_borrowed`.
+    SeatStaysBorrowed { id: u64, user: Name, until: Moment },
 }

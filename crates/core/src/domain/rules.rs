@@ -252,5 +252,7 @@ predicates! {
     RULES_14 {
         /// A slave that sends only duplicates falls silent, unless it has levels.
         needs_new_reports,
+        /// A borrowed seat of a site-bound license cannot be returned, released or shortened before its proof ends.
+        keeps_borrowed_seats,
     }
 }

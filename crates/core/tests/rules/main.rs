@@ -6,6 +6,7 @@ mod accounting;
 mod accounts;
 mod admin_reset;
 mod batches;
+mod borrowed_seats;
 mod bounds;
 mod checkpoints;
 mod codec;

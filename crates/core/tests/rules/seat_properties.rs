@@ -10,13 +10,15 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection;
 use quartermaster_testkit::history::seats::history;
 use quartermaster_testkit::history::{Step, Who, run};
 use quartermaster_testkit::world::World;
 
+use crate::borrowed_seats::site_bound;
 use crate::properties::check_history;
 
 /// The names of an event for the test that histories reach every event.
@@ -40,6 +42,18 @@ proptest! {
         let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
         let upgraded = [steps[..1].to_vec(), vec![Step { clock: 0, intents, again: false }], steps[1..].to_vec()];
         check_history(&upgraded.concat());
+    }
+
+    #[test]
+    fn any_history_of_site_bound_seats_keeps_the_invariants_property(mut steps in history()) {
+        for (_, _, command) in steps.iter_mut().flat_map(|step| &mut step.intents) {
+            if let Command::InstallLicense { license, .. } = command {
+                license.terms.push(site_bound());
+            }
+        }
+        let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
+        steps.insert(0, Step { clock: 0, intents, again: false });
+        check_history(&steps);
     }
 }
 
@@ -119,6 +133,8 @@ struct Holdings {
     /// Valid tokens, and the seats that they belong to.
     hashes: BTreeMap<[u8; 32], u64>,
     seen: BTreeSet<u64>,
+    /// The seats that were borrowed under site-bound licenses, and when their proofs end.
+    staying: BTreeMap<u64, Moment>,
 }
 
 /// There are never more seats than were bought, each token is issued once, each seat is returned once, queues are
@@ -203,8 +219,10 @@ impl Holdings {
                 assert!(self.seen.insert(entry.id), "an id is given once");
                 self.waiting.insert(entry.id, (entry.seat_type.clone(), entry.rank));
             }
-            SeatEvent::Ended { ids, .. } => {
+            SeatEvent::Ended { ids, cause } => {
                 for id in ids {
+                    let is_requested = matches!(cause, EndCause::Returned | EndCause::Released);
+                    assert!(!(is_requested && self.staying.contains_key(id)), "{id} stays borrowed");
                     let once = self.held.remove(id).is_some() | self.waiting.remove(id).is_some();
                     assert!(once, "{id} ends once");
                     self.hashes.retain(|_, holder| holder != id);
@@ -216,7 +234,14 @@ impl Holdings {
                 assert!(self.held.contains_key(id));
             }
             SeatEvent::Kept { id, .. } => assert!(self.held.contains_key(id) || self.waiting.contains_key(id)),
-            SeatEvent::Borrowed { id, .. } => assert!(self.held.contains_key(id)),
+            SeatEvent::Borrowed { id, until } => {
+                assert!(self.held.contains_key(id));
+                let is_site_bound =
+                    after.licensing.licenses.values().any(|license| license.terms.contains(&site_bound()));
+                if is_site_bound && after.rules.keeps_borrowed_seats() {
+                    assert!(self.staying.insert(*id, *until) <= Some(*until), "{id} keeps its later end");
+                }
+            }
             SeatEvent::Extended { leases, .. } => {
                 assert!(leases.iter().all(|(id, _)| self.held.contains_key(id) || self.waiting.contains_key(id)));
             }

@@ -491,7 +491,14 @@ pub fn describe(refusal: &Refusal) -> Description {
             conflict(format!("request {seat} is still waiting in the queue"), "wait until the seat is granted")
                 .command("seat sessions")
         }
-        Refusal::SeatIsBorrowed { seat, user, until } => conflict(
+        Refusal::SeatIsBorrowed { seat, user, until, site_bound: true } => conflict(
+            format!(
+                "{user} has borrowed seat {seat} until {until}, and its site-bound license allows no early release"
+            ),
+            "wait until then; to keep the user from borrowing the seat again, disable the account",
+        )
+        .command("user edit NAME --disable"),
+        Refusal::SeatIsBorrowed { seat, user, until, site_bound: false } => conflict(
             format!("{user} has borrowed seat {seat} for offline use until {until}"),
             "ask the borrower to return it, or release it with even_borrowed; its proof stays valid until it expires",
         )

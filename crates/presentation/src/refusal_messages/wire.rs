@@ -125,7 +125,10 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::Oidc(OidcRefusal::IdentityInUse { user }) => Wire::IdentityInUse { user: truncate(user) },
         Refusal::SeatNotGranted { id } => Wire::SeatNotGranted { seat: *id },
         Refusal::SeatIsBorrowed { id, user, until } => {
-            Wire::SeatIsBorrowed { seat: *id, user: truncate(user), until: (*until).into() }
+            Wire::SeatIsBorrowed { seat: *id, user: truncate(user), until: (*until).into(), site_bound: false }
+        }
+        Refusal::SeatStaysBorrowed { id, user, until } => {
+            Wire::SeatIsBorrowed { seat: *id, user: truncate(user), until: (*until).into(), site_bound: true }
         }
         Refusal::BorrowBeyondLimit { seat_type, borrowed, limit } => {
             Wire::BorrowBeyondLimit { r#type: truncate(seat_type), borrowed: *borrowed, limit: *limit }

@@ -1,6 +1,7 @@
 //! Invariants of jobs and account licenses.
 
 use quartermaster_core::domain::account::license::takes_seat;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 
 /// The invariants of jobs and of account licenses.
@@ -14,7 +15,11 @@ pub(crate) fn check(state: &State) {
     assert_eq!((works.keys.len(), works.by_session.len()), (works.jobs.len(), works.jobs.len()));
     for (session, ignore_done) in &works.closing {
         let mut left = works.of_session(*session).filter(|work| work.is_open() || !ignore_done);
-        assert!(left.next().is_some(), "a session that is closing waits for something");
+        let is_borrowed = state.rules.keeps_borrowed_seats() && state.seats.sessions[session].borrowed;
+        assert!(
+            left.next().is_some() || is_borrowed,
+            "a session that is closing waits for a job or for its proof's end"
+        );
     }
     for session in state.seats.sessions.values() {
         let running = works.running(session.id) as u64;

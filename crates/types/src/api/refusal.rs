@@ -109,7 +109,10 @@ refusals! {
     Banned = "banned" {}
     IdentityInUse = "identity_in_use" { user: String }
     SeatNotGranted = "seat_not_granted" { seat: u64 }
-    SeatIsBorrowed = "seat_is_borrowed" { seat: u64, user: String, until: Timestamp }
+    SeatIsBorrowed = "seat_is_borrowed" {
+        seat: u64, user: String, until: Timestamp,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")] site_bound: bool
+    }
     BorrowBeyondLimit = "borrow_beyond_limit" { r#type: String, borrowed: u64, limit: u64 }
     BorrowBeyondLicense = "borrow_beyond_license" { r#type: String, longest_ms: u64 }
     ReservedBeyondCount = "reserved_beyond_count" { r#type: String, asked: u64, free: u64, count: u64 }

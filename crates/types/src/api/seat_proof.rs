@@ -63,7 +63,7 @@ pub struct SeatStatement {
     /// Number of seats that `licenses` grant.
     pub count: u64,
     /// Number of seats from `licenses` that are in use. A borrowed seat counts until the end of its borrowing period,
-    /// even if it was returned early.
+    /// even if its session has ended.
     pub held: u64,
     /// Number of workers from `licenses` that are in use.
     pub held_workers: u64,

@@ -393,6 +393,11 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("if {user} had not borrowed the seat (it is due back at {}).", time(*until))],
             [Seat(*id)],
         ),
+        Refusal::SeatStaysBorrowed { id, user, until } => because(
+            "A borrowed seat of a site-bound license stays borrowed until its proof ends.",
+            [format!("if {user} had not borrowed the seat (it is due back at {}).", time(*until))],
+            [Seat(*id)],
+        ),
         Refusal::BorrowBeyondLicense { seat_type, .. } => because(
             "A seat cannot be borrowed for longer than its licenses allow.",
             [format!("if every license for {} had allowed borrowing for that long.", truncate(seat_type))],

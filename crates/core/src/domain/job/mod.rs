@@ -20,8 +20,8 @@ use super::event::Event;
 use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use super::refusal::Refusal;
-use super::seat::Session;
 use super::seat::event::{EndCause, SeatEvent};
+use super::seat::{Session, cover};
 use super::state::State;
 use super::time::Moment;
 
@@ -246,12 +246,13 @@ fn cancel(state: &State, actor: &Actor, key: &Name) -> Result<Vec<Event>, Refusa
     Ok(if job.is_open() { end_job(state, job, state.now, cancelled) } else { vec![] })
 }
 
-/// Closes a session: at once if its jobs are done, otherwise when they are.
+/// Closes a session: at once if its jobs are done, otherwise when they are. A seat that stays borrowed remains closing
+/// until its end, so that its token no longer counts as a login.
 fn close(state: &State, actor: &Actor, session: u64, ignore_done: bool) -> Result<Vec<Event>, Refusal> {
     let session = own_session(state, actor, session)?.id;
     let busy = state.jobs.of_session(session).any(|job| job.is_open() || !ignore_done);
-    if !busy {
-        return Ok(vec![return_seat(session)]);
+    if !busy && let Some(returned) = return_seat(state, session) {
+        return Ok(vec![returned]);
     }
 
     let before = state.jobs.closing.get(&session);
@@ -259,8 +260,12 @@ fn close(state: &State, actor: &Actor, session: u64, ignore_done: bool) -> Resul
     Ok(if changes { vec![Event::Job(JobEvent::Closing { session, ignore_done })] } else { vec![] })
 }
 
-fn return_seat(session: u64) -> Event {
-    Event::Seat(SeatEvent::Ended { ids: vec![session], cause: EndCause::Returned })
+/// Returns the event that ends a closed session, unless its seat stays borrowed.
+fn return_seat(state: &State, session: u64) -> Option<Event> {
+    if cover::stays_borrowed_until(state, session).is_some() {
+        return None;
+    }
+    Some(Event::Seat(SeatEvent::Ended { ids: vec![session], cause: EndCause::Returned }))
 }
 
 /// Ends a job. Then the next queued job begins, or the session ends if it is closing and has no more jobs.
@@ -274,7 +279,7 @@ fn end_job(state: &State, job: &Job, at: Moment, cancelled: bool) -> Vec<Event> 
         events.extend(state.seats.sessions.get(&job.session).and_then(|session| extend_lease(state, session, ends)));
     } else if others().next().is_none() && state.jobs.closing.get(&job.session).is_some_and(|ignore_done| *ignore_done)
     {
-        events.push(return_seat(job.session));
+        events.extend(return_seat(state, job.session));
     }
     events
 }
@@ -291,7 +296,7 @@ pub(super) fn due(state: &State, at: Moment) -> Option<Vec<Event>> {
     let mut events = vec![Event::Job(JobEvent::Forgotten { ids: vec![id] })];
     let is_last = state.jobs.of_session(job.session).all(|other| other.id == id);
     if is_last && state.jobs.closing.contains_key(&job.session) {
-        events.push(return_seat(job.session));
+        events.extend(return_seat(state, job.session));
     }
     Some(events)
 }

@@ -128,15 +128,23 @@ pub(super) fn claim(state: &State, actor: &Actor, id: u64, hash: Hash) -> Result
     Ok(SeatEvent::Claimed { id, token, version, hash, until })
 }
 
-/// Ends the actor's own session or queue entry.
-pub(super) fn return_seat(state: &State, actor: &Actor, id: u64) -> Result<SeatEvent, Refusal> {
+/// Ends the actor's own session or queue entry, unless the seat stays borrowed.
+pub(super) fn return_seat(state: &State, actor: &Actor, id: u64) -> Result<Option<SeatEvent>, Refusal> {
     find_own(state, actor, id)?;
-    Ok(SeatEvent::Ended { ids: vec![id], cause: EndCause::Returned })
+
+    // Clients return their seats when they exit, so a refusal would make them fail.
+    if cover::stays_borrowed_until(state, id).is_some() {
+        return Ok(None);
+    }
+    Ok(Some(SeatEvent::Ended { ids: vec![id], cause: EndCause::Returned }))
 }
 
 /// Ends any user's session or queue entry.
 pub(super) fn release(state: &State, id: u64, even_borrowed: bool) -> Result<SeatEvent, Refusal> {
     match find_live(state, id)? {
+        Lease::Session(session) if cover::stays_borrowed_until(state, id).is_some() => {
+            Err(Refusal::SeatStaysBorrowed { id, user: session.user.clone(), until: session.ends })
+        }
         Lease::Session(session) if session.borrowed && !even_borrowed => {
             Err(Refusal::SeatIsBorrowed { id, user: session.user.clone(), until: session.ends })
         }
@@ -160,9 +168,11 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
 
     let wanted = stamp.at.plus_ms(for_ms);
+    let earliest_end = cover::stays_borrowed_until(state, id).unwrap_or_default();
+
     // If sessions of this type are assigned to specific licenses, those licenses determine the end.
     if cover::decides_borrows(state, seat_type) {
-        return Ok(SeatEvent::Borrowed { id, until: cover::borrow_until(state, session, wanted)? });
+        return Ok(SeatEvent::Borrowed { id, until: cover::borrow_until(state, session, wanted)?.max(earliest_end) });
     }
 
     if let Some(longest_ms) = program::longest_borrow_ms(state, seat_type).filter(|longest_ms| for_ms > *longest_ms) {
@@ -179,7 +189,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     } else {
         legacy::licensed_until(state, session, definition.expires, wanted)
     };
-    Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed) })
+    Ok(SeatEvent::Borrowed { id, until: wanted.min(licensed).max(earliest_end) })
 }
 
 /// Returns the first expiry at or after `from` that leaves too little capacity for this session and the other borrowed

@@ -139,7 +139,7 @@ pub enum SeatCommand {
         /// [`Session::id`] or [`QueueEntry::id`]
         id: u64,
         /// Whether to release a borrowed seat too. Its holder works offline, and can continue until the borrow proof
-        /// ends.
+        /// ends. This does not apply to a seat that [stays borrowed](cover::stays_borrowed_until).
         even_borrowed: bool,
     },
     /// Borrows the actor's own seat for offline use until a fixed time.
@@ -264,7 +264,7 @@ pub(super) fn decide(
         },
         SeatCommand::Claim { id, hash } => lease::claim(state, actor, *id, *hash)?,
         SeatCommand::Return { id, ending } => {
-            let ended = lease::return_seat(state, actor, *id)?;
+            let Some(ended) = lease::return_seat(state, actor, *id)? else { return Ok(vec![]) };
             if let Some(ending) = *ending
                 && ending.has_effect(state, *id)
             {

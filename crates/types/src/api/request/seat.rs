@@ -168,7 +168,8 @@ pub struct BeatRequest {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct BorrowRequest {
-    /// How long to borrow the seat, in milliseconds.
+    /// How long to borrow the seat, in milliseconds. A seat of a site-bound license stays borrowed for all of this time,
+    /// even if it is returned or borrowed again for less.
     pub for_ms: u64,
 }
 
@@ -186,7 +187,8 @@ impl BorrowRequest {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct ReleaseRequest {
-    /// If true, the seat is released even if it is borrowed and may be in use offline.
+    /// If true, the seat is released even if it is borrowed and may be in use offline. A borrowed seat of a site-bound
+    /// license cannot be released.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub even_borrowed: bool,
 }

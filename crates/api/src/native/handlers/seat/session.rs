@@ -20,7 +20,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::queue::WaitReason;
-use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session, cover};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seat::{self, SeatView};
 use quartermaster_replica::metrics;
@@ -407,14 +407,18 @@ pub(in crate::native) async fn borrow(call: &mut Call) -> Result {
 
     let proof = if call.head.dry_run { None } else { borrow_proof::prove(&call.cx, state, session).map_err(failed)? };
     let shortened = session.ends < reply.at.plus_ms(request.for_ms);
-    Ok(Response::ok(&schema::BorrowAnswer { seat: find_seat(state, id)?, proof, shortened }))
+    let response = Response::ok(&schema::BorrowAnswer { seat: find_seat(state, id)?, proof, shortened });
+    Ok(borrow_proof::warn_if_kept(response, state, id))
 }
 
-/// Ends a session or a queue entry.
+/// Ends a session or a queue entry, or warns that its seat stays borrowed.
 async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Result {
     // Look up the session first, because the state after the write no longer contains it.
     let held = call.view().state.seats.sessions.get(&id).cloned();
     let reply = call.submit(Command::Seat(command), body).await?;
+    if cover::stays_borrowed_until(&reply.view.state, id).is_some() {
+        return Ok(borrow_proof::warn_if_kept(done(), &reply.view.state, id));
+    }
 
     let Some(session) = held else { return Ok(done()) };
     if !reply.repeated && !call.head.dry_run {

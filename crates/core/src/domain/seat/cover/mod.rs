@@ -251,6 +251,20 @@ fn move_holds_to_new_revisions(state: &mut State) {
     }
 }
 
+/// Returns the end of a session that *stays borrowed*: a return, a release or a shorter borrow cannot end it sooner.
+///
+/// This applies while a license is held for the session's saved proof. If the seat were freed, the queue would grant it
+/// to one job after another, and each would fail because the license has no room for its proof.
+pub fn stays_borrowed_until(state: &State, id: u64) -> Option<Moment> {
+    let session = state.seats.sessions.get(&id)?;
+    if !session.borrowed || !state.rules.keeps_borrowed_seats() {
+        return None;
+    }
+
+    let holds = state.seats.covers.holds.of_session(&session.seat_type, id);
+    holds.iter().any(|(_, hold)| hold.saved_until > state.now).then_some(session.ends)
+}
+
 /// Returns whether covers decide how long a seat of this type can be borrowed: all its valid licenses are site-bound.
 pub(super) fn decides_borrows(state: &State, seat_type: &Name) -> bool {
     let mut valid = of_type(state, seat_type, LicenseStatus::Valid).peekable();
