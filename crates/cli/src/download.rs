@@ -9,7 +9,7 @@ use quartermaster_client::Download;
 use quartermaster_system::durable;
 use quartermaster_system::room::{self, CheckedWriter, Keep};
 
-use super::files::cannot_write;
+use super::files::{cannot_write, check_destination};
 use super::{Failure, print};
 
 /// An incomplete download.
@@ -23,6 +23,7 @@ pub struct Part {
 
 impl Part {
     pub fn create(destination: &Path, mode: u32) -> Result<Part, Failure> {
+        check_destination(destination)?;
         if destination.exists() {
             return Err(
                 Failure::usage(format!("{} already exists", destination.display())).hint("choose another file name")

@@ -53,8 +53,17 @@ pub(super) fn read_text(path: &Path, max_bytes: usize) -> Result<String, Failure
     text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
+/// Refuses `-` as a file to write. The user means standard output, so a pipeline would silently receive nothing.
+pub fn check_destination(path: &Path) -> Result<(), Failure> {
+    if path == Path::new("-") {
+        return Err(Failure::usage("cannot write this file to standard output").hint("give a file name instead of `-`"));
+    }
+    Ok(())
+}
+
 /// Creates a new file. If `private`, it is never readable by anyone but its owner.
 pub fn write_new(path: &Path, bytes: &[u8], private: bool) -> Result<(), Failure> {
+    check_destination(path)?;
     durable::create(path, bytes, if private { PRIVATE } else { PUBLIC }).map_err(|error| cannot_write(path, &error))
 }
 
@@ -65,6 +74,7 @@ pub fn write_whole(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
 
 /// Writes a file, overwriting any existing one.
 pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+    check_destination(path)?;
     fs::write(path, bytes).map_err(|error| cannot_write(path, &error))
 }
 

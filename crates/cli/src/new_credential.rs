@@ -23,6 +23,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
 
 /// Like [`check_writable`], but also accepts an existing file, which it leaves unchanged.
 pub(super) fn check_overwritable(path: &Path) -> Result<(), Failure> {
+    files::check_destination(path)?;
     if path.symlink_metadata().is_err() {
         return check_writable(path);
     }

@@ -30,7 +30,11 @@ pub(crate) fn quartermaster(line: &str) -> Command {
 
 /// Like [`quartermaster`], but first runs a shell command, such as `ulimit`, in the same process.
 pub(crate) fn quartermaster_after(setup: &str, line: &str) -> Command {
-    Command::shell(format!(r#"{setup} && exec "$0" "$@""#)).arg(BINARY).args(line)
+    program_after(setup, Path::new(BINARY)).args(line)
+}
+
+fn program_after(setup: &str, program: &Path) -> Command {
+    Command::shell(format!(r#"{setup} && exec "$0" "$@""#)).arg(program)
 }
 
 /// A node's settings and its process. Changes to the fields take effect at the next start.
@@ -40,6 +44,7 @@ pub(crate) struct Node {
     pub(crate) api: SocketAddr,
     pub(crate) peer: SocketAddr,
     pub(crate) metrics: SocketAddr,
+    pub(crate) binary: PathBuf,
     pub(crate) data: PathBuf,
     pub(crate) log: PathBuf,
     /// True if the API uses TLS. Connections between peers always do.
@@ -69,6 +74,7 @@ impl Node {
             api: free_address(),
             peer: free_address(),
             metrics: free_address(),
+            binary: PathBuf::from(BINARY),
             data: folder.join(name),
             log: folder.join(format!("{name}.log")),
             encrypted: false,
@@ -93,7 +99,8 @@ impl Node {
         assert!(!self.is_running(), "{} is already running", self.name);
 
         // This is the soft limit on open files that systemd sets.
-        let mut command = quartermaster_after("ulimit -Sn 1024", "serve --data-dir")
+        let mut command = program_after("ulimit -Sn 1024", &self.binary)
+            .args("serve --data-dir")
             .arg(&self.data)
             .args(format!("--listen {} --peer-listen {} --metrics-listen {}", self.api, self.peer, self.metrics));
         if !self.encrypted {

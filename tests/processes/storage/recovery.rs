@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::clocks::restart_days_ahead;
 use crate::harness::Cluster;
-use crate::harness::node::{quartermaster, quartermaster_after};
+use crate::harness::node::{BINARY, quartermaster, quartermaster_after};
 use crate::storage::backups::{continue_with, rescue, restore};
 
 fn path(cluster: &Cluster, name: &str) -> String {
@@ -74,6 +74,40 @@ fn a_failed_scheduled_backup_frees_space_and_leaves_no_files() {
     cluster.run("settings set --backup-every 6h --backup-keep 1").succeeds();
     assert!(next_scheduled(&cluster, &json!({"seq": -1}))["error"].is_string());
     assert_eq!(backups(&cluster), [newest]);
+}
+
+#[test]
+fn scheduled_backups_continue_after_the_binary_is_replaced() {
+    let installation = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let binary = installation.path().join("quartermaster");
+    fs::hard_link(BINARY, &binary).expect("linked");
+    let mut cluster = with_folder();
+    cluster.nodes[0].binary.clone_from(&binary);
+    cluster.restart(0);
+
+    fs::remove_file(&binary).expect("removed");
+    fs::write(&binary, "another version").expect("written");
+    cluster.run("settings set --backup-every 6h").succeeds();
+
+    assert_eq!(next_scheduled(&cluster, &json!({"seq": -1}))["error"], Value::Null);
+    assert_eq!(backups(&cluster).len(), 1);
+}
+
+#[test]
+fn a_dash_is_refused_as_a_file_to_write() {
+    let cluster = Cluster::start(1);
+    for command in [
+        "backup save -",
+        "report make --out -",
+        "token create --out -",
+        "cluster reset-admin --operator-dir operator --out -",
+    ] {
+        cluster.run(command).exits(2).prints("cannot write this file to standard output");
+        assert!(!cluster.path("-").exists(), "{command}");
+    }
+
+    cluster.run("backup save ./-").succeeds();
+    cluster.run("backup verify ./-").succeeds();
 }
 
 #[test]

@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::exit::failure;
 use crate::owner::give_to_owner_of;
 use crate::print::{Field, Kind};
-use crate::{Context, Failure, ServerCommand, prompt};
+use crate::{Context, Failure, ServerCommand, files, prompt};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,6 +57,7 @@ impl ServerCommand for ResetAdmin {
             (None, Some(out)) => out.clone(),
             (None, None) => return Err(Failure::usage("either --data-dir or --out is required")),
         };
+        files::check_destination(&path)?;
 
         let password = prompt::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
         let password = Secret::new(hash_password(password.expose()).map_err(failure)?.to_string());

@@ -247,7 +247,9 @@ fn temporary_dir(file: &Path) -> PathBuf {
 
 /// Verifies a backup in a child process, so that the memory for the second copy of the state is freed afterwards.
 fn verify_backup(file: &Path, ca: &Path) -> io::Result<()> {
-    let mut verify = Process::new(std::env::current_exe()?);
+    // On Linux, `current_exe` names a missing file once an upgrade has replaced the binary.
+    let program = if cfg!(target_os = "linux") { PathBuf::from("/proc/self/exe") } else { std::env::current_exe()? };
+    let mut verify = Process::new(program);
     verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
     verify.env("TMPDIR", temporary_dir(file));
     verify.envs(std::env::var_os(KEEP_FREE_VARIABLE).map(|size| (KEEP_FREE_VARIABLE, size)));
