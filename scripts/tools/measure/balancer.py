@@ -3,10 +3,14 @@
 Each node has its own network namespace. A rolling restart must fail no request. The other faults may fail a write, but no
 read. No write may be applied twice, no session may be lost, and no request may wait for over 30 seconds. Meanwhile, one job
 runs through HAProxy, and another through a DNS name whose first address is the failing node.
+
+All of this runs with the system's HAProxy and with Debian's newest, under a name that only HAProxy's own certificate has.
 """
 
 import argparse
 import contextlib
+import os
+import re
 import signal
 import ssl
 import sys
@@ -28,12 +32,17 @@ from testkit.process import Daemon, run
 from testkit.tool import run_main, temp_dir
 from testkit.web import NoResponse, Response, mock_server, request
 
-from measure.machines import OWN_IP, SHARED_NAME, Machine, publish_names, start_machines
+from measure.balancer_setup import CompanyCa, cron_mail, haproxy_commands
+from measure.machines import BALANCER_NAME, OWN_IP, SHARED_NAME, SUBNET, Machine, publish_names, start_machines
 from measure.vendor_traffic import MAX_WAIT_SECONDS, NUIX_LOGIN, TIMEOUT_SECONDS, Call, Outcome, prepare_calls, traffic
 
 SAMPLE = ROOT / "packaging/haproxy.cfg"
 CLIENT_IP = "127.0.0.1"
-URL = f"https://{CLIENT_IP}:8089"
+URL = f"https://{BALANCER_NAME}:8089"
+# The sample's addresses are this prefix followed by the node's number.
+SAMPLE_IP_PREFIX = "10.0.0.1"
+# Makes any HAProxy send the request's host as the TLS server name, which is the default since 3.3.
+AUTOMATIC_SNI = "default-server sni req.hdr(host),field(1,:)"
 # A fault outlasts the requests' timeout and the jobs' lease, so that its end rescues neither.
 FAULT_SECONDS = TIMEOUT_SECONDS + 3
 LEASE = "30s"
@@ -42,53 +51,65 @@ SETTLE_SECONDS = 3
 LONG_POLL_SECONDS = 25
 
 
-def write_configuration(folder: Path, cluster: Cluster[Any], text: str) -> Path:
-    """Saves a configuration with this cluster's paths. The balancer borrows a node's certificate."""
+def node_certificate(cluster: Cluster[Any]) -> bytes:
+    """Returns the first node's certificate followed by its key."""
     identity = cluster.members[0].data / "identity"
-    (folder / "quartermaster.pem").write_bytes(b"".join((identity / name).read_bytes() for name in ("api.pem", "api-key.pem")))
+    return b"".join((identity / name).read_bytes() for name in ("api.pem", "api-key.pem"))
+
+
+def write_configuration(folder: Path, cluster: Cluster[Any], text: str, certificate: bytes) -> Path:
+    """Saves the balancer's certificate, and a configuration with this cluster's paths."""
+    (folder / "quartermaster.pem").write_bytes(certificate)
     text = text.replace("/etc/haproxy/ca.pem", str(cluster.ca)).replace("/etc/haproxy", str(folder))
     (folder / "haproxy.cfg").write_text(text, encoding="utf-8")
     return folder / "haproxy.cfg"
 
 
 def on_loopback(text: str, port: int, urls: list[str]) -> str:
-    """Replaces the sample's port, and the addresses of its first servers."""
+    """Replaces the sample's port and the addresses of its first servers, and removes the other servers."""
     for number, url in enumerate(urls, 1):
-        host = f"n{number}.example"
-        text = text.replace(f"{host}:8089", url.removeprefix("https://")).replace(host, "localhost")
+        text = text.replace(f"{SAMPLE_IP_PREFIX}{number}:8089", url.removeprefix("https://"))
+        text = text.replace(f"n{number}.example", "localhost")
+    text = "".join(line for line in text.splitlines(keepends=True) if SAMPLE_IP_PREFIX not in line)
     return text.replace("bind :8089", f"bind 127.0.0.1:{port}")
 
 
 def configuration(folder: Path, port: int, cluster: Cluster[Any]) -> Path:
-    """Saves the sample for a cluster on loopback."""
+    """Saves the sample for a cluster on loopback. The balancer borrows a node's certificate."""
     text = on_loopback(SAMPLE.read_text(encoding="utf-8"), port, [node.api for node in cluster.members])
-    return write_configuration(folder, cluster, text)
+    return write_configuration(folder, cluster, text, node_certificate(cluster))
 
 
 class Site:
     """The cluster as its clients see it."""
 
-    def __init__(self, cluster: Cluster[Machine]) -> None:
+    def __init__(self, cluster: Cluster[Machine], haproxy_command: list[object]) -> None:
         self.cluster = cluster
-        self.tls = cluster.members[0].tls()
+        self.haproxy_command = haproxy_command
+        self.company = CompanyCa(cluster.home)
+        self.tls = ssl.create_default_context(cafile=self.company.certificate)
+        self.both_cas = cluster.home / "both-cas.pem"
+        self.both_cas.write_bytes(self.company.certificate.read_bytes() + cluster.ca.read_bytes())
 
     def send(self, method: str, path: str, body: object = None, session: str = "") -> Response:
         headers = {"nuix-auth-token": session} if session else self.cluster.headers()
         return request(URL, method, path, body, headers, tls=self.tls, timeout=60)
 
     def command(self, url: str, *arguments: object) -> list[object]:
-        return [self.cluster.binary, "--addr", url, "--ca", self.cluster.ca, "--token-file", self.cluster.token_file, *arguments]
+        return [self.cluster.binary, "--addr", url, "--ca", self.both_cas, "--token-file", self.cluster.token_file, *arguments]
 
     @contextlib.contextmanager
-    def haproxy(self, text: str) -> Iterator[None]:
+    def haproxy(self, text: str, certificate_days: int = 30) -> Iterator[None]:
         home = self.cluster.home
-        with Daemon("haproxy", "-db", "-f", write_configuration(home, self.cluster, text), log=home / "haproxy.log") as daemon:
+        certificate = self.company.issue(BALANCER_NAME, certificate_days)
+        file = write_configuration(home, self.cluster, text.replace(SAMPLE_IP_PREFIX, f"{SUBNET}."), certificate)
+        with Daemon(*self.haproxy_command, "-db", "-f", file, log=home / "haproxy.log") as daemon:
 
-            def is_ready() -> bool:
+            def response() -> Response:
                 daemon.expect_running()
-                return self.send("GET", "/readyz").status == 200
+                return self.send("GET", "/readyz")
 
-            wait_until("HAProxy responds", is_ready, ignore=(NoResponse,))
+            wait_until("HAProxy responds", response, ignore=(NoResponse,))
             yield
 
     @contextlib.contextmanager
@@ -135,30 +156,30 @@ class Site:
             after = records[-1]["seq"]
 
 
-def kill(leader: Machine) -> None:
+def kill(_site: Site, leader: Machine) -> None:
     leader.kill()
     time.sleep(FAULT_SECONDS)
     leader.start()
 
 
-def rolling_restart(leader: Machine) -> None:
+def rolling_restart(_site: Site, leader: Machine) -> None:
     for node in leader.cluster.leader_first():
         expect_equal(node.stop(), 0, f"the exit code of {node.name}")
         node.start()
 
 
-def freeze(leader: Machine) -> None:
+def freeze(_site: Site, leader: Machine) -> None:
     assert leader.daemon
     leader.daemon.process.send_signal(signal.SIGSTOP)
     time.sleep(FAULT_SECONDS)
     leader.daemon.process.send_signal(signal.SIGCONT)
 
 
-def vanish(leader: Machine) -> None:
+def vanish(site: Site, leader: Machine) -> None:
     """Also follows the journal, because only TCP's timeouts end a request of the native API in time."""
     newest = leader.request("GET", "cluster").json()["applied_seq"]
     feeds = [Call("native", "GET", f"/api/v1/journal?after={newest}&kind=create_pool&wait_ms=1000")] * 3
-    with traffic(leader.cluster, URL, feeds) as outcomes:
+    with traffic(leader.cluster, URL, site.tls, feeds) as outcomes:
         time.sleep(SETTLE_SECONDS)
         with leader.unplugged():
             leader.kill()
@@ -169,12 +190,12 @@ def vanish(leader: Machine) -> None:
     expect(longest <= MAX_WAIT_SECONDS, f"live feeds leave a vanished machine in time: {longest:.0f} s", show=True)
 
 
-def cut_off(leader: Machine) -> None:
+def cut_off(_site: Site, leader: Machine) -> None:
     with leader.cut_off_from_peers():
         time.sleep(FAULT_SECONDS)
 
 
-FAULTS: dict[str, Callable[[Machine], None]] = {
+FAULTS: dict[str, Callable[[Site, Machine], None]] = {
     "kill": kill,
     "rolling-restart": rolling_restart,
     "freeze": freeze,
@@ -212,10 +233,10 @@ def run_fault(site: Site, fault: str, calls: list[Call]) -> tuple[list[Outcome],
 
     broken = []
     with site.job(URL, "solver") as balanced, site.job(f"https://{SHARED_NAME}:8089", "solver") as direct:
-        with traffic(cluster, URL, calls) as outcomes:
+        with traffic(cluster, URL, site.tls, calls) as outcomes:
             time.sleep(SETTLE_SECONDS)
             try:
-                FAULTS[fault](machines[0])
+                FAULTS[fault](site, machines[0])
             except Problem as problem:
                 broken.append(str(problem))
             cluster.start_all()
@@ -241,9 +262,45 @@ def print_table(results: dict[str, list[Outcome]], apis: list[str]) -> None:
         print(f"| {fault} | {len(outcomes)} | {' | '.join(cells)} |", flush=True)
 
 
+def check_names(site: Site, text: str) -> None:
+    """Checks that HAProxy verifies each node by the name in its `server` line, whichever name the client has used."""
+    cases = [
+        ("the sample", text, 200),
+        ("the request's host as the default name", text.replace("\nbackend nodes", f"\nbackend nodes\n    {AUTOMATIC_SNI}"), 200),
+        ("host names as addresses", re.sub(r"server (n\d) \S+", r"server \1 ipv4@\1.example:8089", text), 200),
+        ("localhost as the nodes' name", re.sub(r"n\d\.example", "localhost", text), 200),
+        ("a name that the certificates lack", re.sub(r"n\d\.example", "other.example", text), 503),
+        ("another CA", text.replace("/etc/haproxy/ca.pem", str(site.company.certificate)), 503),
+    ]
+    for name, variant, expected in cases:
+        with site.haproxy(variant):
+            # Requests and health checks verify a node separately, so ask both before and after the first checks.
+            statuses = {site.send("GET", "/_license").status for _ in site.cluster.members}
+            time.sleep(SETTLE_SECONDS)
+            statuses |= {site.send("GET", "/_license").status for _ in site.cluster.members}
+            expect_equal(statuses, {expected}, f"the statuses with {name}", show=True)
+
+
+def check_monitoring(site: Site, text: str) -> None:
+    """Checks that the manual's cron jobs are silent unless something is wrong."""
+    down = f"{BALANCER_NAME} is not ready"
+    expiring = f"the certificate of {BALANCER_NAME} expires soon, or cannot be read"
+    ca = site.company.certificate
+
+    with site.haproxy(text):
+        expect_equal(cron_mail(ca), "", "the mail about a healthy URL", show=True)
+    with site.haproxy(text, certificate_days=13):
+        expect_equal(cron_mail(ca), expiring, "the mail about an expiring certificate", show=True)
+    with site.haproxy(text.replace("/etc/haproxy/ca.pem", str(ca))):
+        expect_equal(cron_mail(ca), down, "the mail when HAProxy has no servers", show=True)
+    expect_equal(cron_mail(ca).splitlines(), [down, expiring], "the mail when HAProxy is stopped", show=True)
+
+
 def check_slow_requests(site: Site) -> None:
     """Checks that the timeouts spare requests that are slow for a good reason."""
-    session = site.send("PUT", "/svc/authenticatedUsers/login", NUIX_LOGIN).json()["authToken"]
+    login = site.send("PUT", "/svc/authenticatedUsers/login", NUIX_LOGIN)
+    expect(login.status in (200, 201), f"a Nuix login succeeds: {login}")
+    session = login.json()["authToken"]
     site.send("POST", "/svc/functions", {"runMs": 60_000}, session)
     newest = site.send("GET", "/api/v1/cluster").json()["applied_seq"]
 
@@ -270,15 +327,17 @@ def check_slow_requests(site: Site) -> None:
 
 
 def check_repetitions(site: Site, text: str) -> None:
-    """Counts how often a request reaches mock nodes that return 503. The name of the third node does not resolve."""
+    """Counts how often a request reaches mock nodes that return 503."""
+    certificate = site.cluster.home / "mock.pem"
+    certificate.write_bytes(node_certificate(site.cluster))
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(site.cluster.home / "quartermaster.pem")
+    tls.load_cert_chain(certificate)
     cases = [("GET", "/_license", 3), ("GET", "/api/v1/pools", 1), ("POST", "/api/v1/usage", 1)]
     cases += [(method, "/_license", 1) for method in ("POST", "PUT", "DELETE")]
 
     with (
         mock_server(lambda received: 200 if received.path == "/readyz" else 503, tls) as mock,
-        site.haproxy(on_loopback(text, 8089, [mock.url] * 2).replace("n3.example", "gone.example")),
+        site.haproxy(on_loopback(text, 8089, [mock.url] * 2)),
     ):
         for method, path, expected in cases:
             mock.requests.clear()
@@ -288,12 +347,15 @@ def check_repetitions(site: Site, text: str) -> None:
             expect_equal(count, expected, f"attempts of {method} {path}", show=True)
 
 
-def soak(cluster: Cluster[Machine], text: str, faults: list[str]) -> None:
-    site = Site(cluster)
+def soak(site: Site, text: str, faults: list[str]) -> None:
+    cluster = site.cluster
     calls = prepare_calls(cluster)
     for seats in ("solver=20", "single=1"):
         cluster.command("license", "issue", "--seats", seats)
     cluster.command("seat", "rules", "solver", "--lease", LEASE)
+
+    check_names(site, text)
+    check_monitoring(site, text)
 
     results = {}
     problems: Counter[str] = Counter()
@@ -312,18 +374,25 @@ def soak(cluster: Cluster[Machine], text: str, faults: list[str]) -> None:
 
 
 def main() -> None:
+    commands = haproxy_commands()
     parser = argparse.ArgumentParser(prog="scripts/soak balancer", description=__doc__)
     parser.add_argument("--case", action="append", choices=FAULTS, help="run only this fault; may be given several times")
     parser.add_argument("--config", type=Path, default=SAMPLE, metavar="FILE", help="a variant of the sample to test instead")
+    parser.add_argument("--haproxy", choices=commands, help="test only this version of HAProxy")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if not options.isolated:
-        sys.exit(rerun_isolated(*sys.argv[1:], "--isolated", env={"QUARTERMASTER_BIN": current_binary()}))
+        env = {"QUARTERMASTER_BIN": current_binary(), "QM_HAPROXY": os.environ.get("QM_HAPROXY", "")}
+        versions = [options.haproxy] if options.haproxy else list(commands)
+        exit_codes = [rerun_isolated(*sys.argv[1:], "--haproxy", version, "--isolated", env=env) for version in versions]
+        sys.exit(1 if any(exit_codes) else 0)
 
+    command = commands[options.haproxy]
+    say(run(*command, "-v").stdout.splitlines()[0])
     text = options.config.read_text(encoding="utf-8")
     flags = ["--trusted-proxy", OWN_IP, "--shutdown-delay-ms", 3000]
     with temp_dir() as home, start_machines(home, flags) as cluster:
-        soak(cluster, text, options.case or list(FAULTS))
+        soak(Site(cluster, command), text, options.case or list(FAULTS))
 
 
 if __name__ == "__main__":

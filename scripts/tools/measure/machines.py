@@ -13,6 +13,8 @@ SUBNET = "192.0.2"
 OWN_IP = f"{SUBNET}.254"
 # A name with a record for each node.
 SHARED_NAME = "one.example"
+# The name of a load balancer on loopback, which no node's certificate has.
+BALANCER_NAME = "licenses.example"
 PORTS = (8089, 8090, 8091)
 
 
@@ -58,7 +60,7 @@ class Machine(Member):
 def publish_names(home: Path, machines: Iterable[Machine]) -> None:
     """Makes the machines' names resolve, and gives `SHARED_NAME` their addresses in this order."""
     lines = [f"{machine.ip} {machine.host} {SHARED_NAME}\n" for machine in machines]
-    (home / "hosts").write_text("".join(["127.0.0.1 localhost\n", *lines]), encoding="utf-8")
+    (home / "hosts").write_text("".join([f"127.0.0.1 localhost {BALANCER_NAME}\n", *lines]), encoding="utf-8")
 
 
 @contextlib.contextmanager

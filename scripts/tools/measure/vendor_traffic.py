@@ -3,6 +3,7 @@
 import contextlib
 import json
 import random
+import ssl
 import time
 import uuid
 from collections.abc import Iterator
@@ -76,12 +77,11 @@ def prepare_calls(cluster: Cluster[Any]) -> list[Call]:
 
 
 @contextlib.contextmanager
-def traffic(cluster: Cluster[Any], url: str, calls: list[Call]) -> Iterator[list[Outcome]]:
+def traffic(cluster: Cluster[Any], url: str, tls: ssl.SSLContext, calls: list[Call]) -> Iterator[list[Outcome]]:
     """Sends the calls at a fixed rate, so that one that hangs delays no other. The list is filled on exit.
 
     They are sent in bursts, because a balancer would steer single requests around a node that already holds one.
     """
-    tls = cluster.members[0].tls()
     stop = Event()
 
     def send(call: Call) -> Outcome:
