@@ -1,7 +1,8 @@
 """Cuts the power of real nodes and an agent, whose files are on ext4 and xfs in loop devices. Needs root.
 
 A cut shuts the file system down without a flush of its journal. Afterwards everything must start without a repair, and the
-totals must be exact. The case `no-syncs` shows that a loss would be seen.
+totals must be exact. The case `no-syncs` shows that a loss would be seen. The loss of a disk's own write cache
+cannot be simulated.
 """
 
 import argparse

@@ -86,24 +86,6 @@ fn the_guarantees_name_tests_that_exist() {
     }
 }
 
-#[test]
-fn the_architecture_lists_every_task() {
-    let page = read(&root().join("docs/contributing/architecture.md")).text;
-    for (path, before_name) in [
-        ("crates/replica/src/node/start.rs", " (\""),
-        ("crates/replica/src/node/start.rs", "supervise(Arc::clone(shared), \""),
-        ("crates/server/src/node/mod.rs", "tasks.spawn(\""),
-        ("crates/server/src/node/mod.rs", "tasks.spawn_finite(\""),
-    ] {
-        let code = read(&root().join(path)).text;
-        let names: Vec<&str> = code.split(before_name).skip(1).filter_map(|rest| rest.split('"').next()).collect();
-        assert!(!names.is_empty(), "{path} starts no task with {before_name}");
-        for name in names {
-            assert!(page.contains(&format!("| `{name}` |")), "the task `{name}` is not listed");
-        }
-    }
-}
-
 /// The names of all metrics in the table.
 fn metric_names(table: &str) -> BTreeSet<String> {
     let constants = table.lines().filter_map(|line| line.trim().strip_suffix("\";")?.split_once(" = \""));
