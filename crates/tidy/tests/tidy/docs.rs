@@ -98,9 +98,10 @@ fn unknown_metrics(file: &File, known: &BTreeSet<String>) -> Vec<Violation> {
     let found = file.text.match_indices("quartermaster_").filter_map(|(at, prefix)| {
         let rest = &file.text[at..];
         let name = &rest[..rest.find(|letter: char| !is_part(letter)).unwrap_or(rest.len())];
-        // Neither a crate, the end of a longer word nor a package's file name.
+        // Neither a crate, the Python library, the end of a longer word nor a package's file name.
         let is_crate = in_tree(&format!("crates/{}", &name[prefix.len()..]));
         let is_metric = !is_crate
+            && !in_tree(&format!("python/{name}"))
             && !file.text[..at].ends_with(is_part)
             && name[prefix.len()..].starts_with(|letter: char| letter.is_ascii_lowercase());
         let histogram = ["_bucket", "_sum", "_count"].into_iter().find_map(|end| name.strip_suffix(end));
