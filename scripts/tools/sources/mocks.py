@@ -1,4 +1,12 @@
-"""Mock license servers with synthetic data. docs/reference/sources.md lists the recordings that they follow."""
+"""Mock license servers with synthetic data.
+
+The fields follow the recordings, specifications and clients in these repositories:
+
+- Splunk: panoramicdata/Splunk.Api, mhorbul/nagios-splunk, splunk/splunk-operator, splunk/splunk-sdk-java
+- Elasticsearch: elastic/elasticsearch-specification, elastic/cloud-on-k8s, prometheus-community/elasticsearch_exporter
+- Redis Enterprise: redis/docs, DataDog/integrations-extras
+- FlexNet and RLM: mjtrangoni/flexlm_exporter, omnivector-solutions/license-manager
+"""
 
 import json
 import time
