@@ -99,7 +99,7 @@ class Customer(contextlib.ExitStack):
         self.home.mkdir()
 
         self.token_file = self.home / "token"
-        cluster.command("user", "create", self.name, "--role", "seat_holder", "--no-password")
+        cluster.command("user", "create", self.name, "--role", "seat_holder", "--no-password", "--timeout", "1m")
         self.token_id = self.new_token()
 
     def call(self, method: str, path: str, body: object = None) -> Any:

@@ -84,6 +84,10 @@ def test_programs_queue_and_renew_through_haproxy(customer: Customer) -> None:
     [port] = local.free_ports(1)
     url = f"https://127.0.0.1:{port}"
     configuration = balancer.configuration(customer.home, port, customer.cluster)
+    # An address that is left over from the sample could belong to somebody's machine.
+    backends = re.findall(r"^ *server \S+ (?:ipv4@)?(\S+)", configuration.read_text(encoding="utf-8"), re.MULTILINE)
+    expect_equal(backends, [node.api.removeprefix("https://") for node in customer.cluster.members], "HAProxy's servers")
+
     customer.enter_context(Daemon("haproxy", "-db", "-f", configuration, log=customer.home / "haproxy.log"))
     tls = customer.node.tls()
     wait_until("HAProxy is ready", lambda: request(url, "GET", "/readyz", tls=tls).status == 200, ignore=(NoResponse,))
