@@ -108,7 +108,7 @@ class Lease:
     def borrow(self, seconds: float) -> datetime:
         if not self.program or not self.saved:
             raise ValueError("borrowing requires issuers, client and saved")
-        body = {"for_ms": int(seconds * 1000)}
+        body = {"for_ms": int(float(seconds) * 1000)}
 
         # A borrow cannot be undone, so make sure first that its proof can be saved.
         temporary = self.saved.with_name(f"{self.saved.name}.{uuid4().hex}")

@@ -88,6 +88,7 @@ class Program:
 
         keys = [key.encode() if isinstance(key, str) else key for key in issuers]
         self.verify = partial(verify, issuers=keys, released=released, seat_type=seat_type)
+        self.has_warned = False
         # This raises ValueError for an invalid key, before any seat is taken.
         self.verify(b"", client="", nonce=None)
 
@@ -115,7 +116,11 @@ class Program:
             with path.open("rb") as file:
                 verified = self.check(file.read(MAX_RESPONSE_BYTES), client, None)
         except (OSError, SeatError) as error:
-            log.info("cannot use the saved proof %s: %s", path, error)
+            # A missing or ended proof is normal. Any other fault would only be noticed offline, when it is too late.
+            is_normal = isinstance(error, FileNotFoundError) or getattr(error, "code", None) in ("seat_ended", "expired")
+            report = log.info if is_normal or self.has_warned else log.warning
+            report("cannot use the saved proof %s: %s", path, error)
+            self.has_warned |= not is_normal
             return None
 
         length = verified["valid_for_ms"] / 1000

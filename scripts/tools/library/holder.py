@@ -46,7 +46,7 @@ def obey(seat: Seat, mailbox: Path) -> None:
 
 
 def main() -> None:
-    logging.basicConfig(level=logging.INFO, format="%(name)s: %(message)s")
+    logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
     options = json.loads(sys.argv[1])
     if "released" in options:
         options["released"] = date.fromisoformat(options["released"])

@@ -177,7 +177,8 @@ def test_8_a_saved_proof_needs_no_request(customer: Customer) -> None:
 
     saved = customer.home / "proof"
     saved.write_text("damaged", encoding="utf-8")
-    customer.program(client="laptop", saved=saved).tell(f"borrow {48 * HOUR}").wait_for("borrowed for 48 hours").leave()
+    program = customer.program(client="laptop", saved=saved).wait_for("WARNING quartermaster_seat: cannot use the saved proof")
+    program.tell(f"borrow {48 * HOUR}").wait_for("borrowed for 48 hours").leave()
     expect_equal(customer.session()["state"], "borrowed", "the seat")
 
     with mock_server({}) as mock:
@@ -203,6 +204,7 @@ def test_8_the_end_of_a_saved_proof_stops_only_an_offline_program(customer: Cust
     online = customer.program(client="laptop", saved="proof").tell("borrow 25").wait_for("borrowed")
     customer.program(client="laptop", saved="proof", addresses=[]).loses("configuration")
     online.wait_for("continuing with seat").leave()
+    expect("WARNING quartermaster_seat: cannot use" not in online.output(), "a missing or ended proof causes no warning")
     expect_equal(customer.session()["state"], "held", "the new seat")
 
 
