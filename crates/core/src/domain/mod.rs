@@ -157,18 +157,8 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::WarningsReset { stack, through } => license::stack::warnings_reset(state, stack, *through),
         Event::GroupActivated { group } => license::stack::activated(state, group),
         Event::PoolCreated { uid, name, stack, quota, members, description, fixed } => {
-            let pool = pool::Pool {
-                uid: *uid,
-                name: name.clone(),
-                stack: stack.clone(),
-                quota: *quota,
-                members: members.clone(),
-                description: description.clone(),
-                fixed: *fixed,
-                used: license::stack::DayCounter::default(),
-                created: state.now,
-            };
-            pool::created(state, pool);
+            let pool = pool::Pool::new(*uid, name, stack, *quota, members, description, state.now);
+            pool::created(state, pool::Pool { fixed: *fixed, ..pool });
         }
         Event::PoolEdited { name, quota, members, description } => {
             pool::edited(state, name, *quota, members, description)

@@ -184,6 +184,20 @@ impl Members {
 }
 
 impl Pool {
+    pub(super) fn new(
+        uid: PoolUid,
+        name: &Name,
+        stack: &Name,
+        quota: Quota,
+        members: &Members,
+        description: &Name,
+        created: Moment,
+    ) -> Pool {
+        let [name, stack, description] = [name, stack, description].map(Name::clone);
+        let used = DayCounter::default();
+        Pool { uid, name, stack, quota, members: members.clone(), description, fixed: false, used, created }
+    }
+
     /// Returns the pool's share of a stack with this quota. A `MAX` pool gets what the [sized pools](sized_sums) leave
     /// over, and no pool gets more than its stack has.
     #[must_use]
