@@ -138,7 +138,7 @@ fn the_example_in_the_readme_survives_the_loss_of_the_leader() {
 fn the_example_in_the_readme_leaves_nothing_that_needs_attention() {
     require!(Faketime, Program("curl"));
 
-    // Just after midnight, the forecast extends one report over the longest time.
+    // Just after midnight, the forecast extends any usage over the longest time.
     let mut terminal = Terminal::with_dev_node(0);
     let mut steps = steps_of("README.md");
     steps.retain(|step| !kills_leader(step));

@@ -76,8 +76,8 @@ pub struct AgentSettings {
     /// Maximum size of unacknowledged reports, in bytes; measuring pauses at this limit [default: 67108864]
     #[arg(long, value_name = "BYTES")]
     pub spool_bytes: Option<u64>,
-    /// How to treat content that files already have when their watch starts [default: count it on its own days,
-    /// unless they are final]
+    /// How to treat content that files already have when their watch starts; `recent` is only for Splunk's usage log
+    /// [default: count it on its own days, unless they are final]
     #[arg(long, value_name = "COUNT|SKIP|RECENT", value_enum, hide_possible_values = true)]
     pub existing: Option<Existing>,
     /// Address for /livez, /readyz and /metrics, without TLS or credentials [default: none]
@@ -148,8 +148,8 @@ pub struct WatchSettings {
     /// Whether to count compressed files and archives, using their size on disk. [default: false, unless `path` ends in
     /// an extension such as `.gz`]
     pub count_compressed: Option<bool>,
-    /// How to treat content that files already have when the watch starts: `count`, `skip` or `recent`. [default: the
-    /// top-level setting]
+    /// How to treat content that files already have when the watch starts: `count`, `skip` or, only for Splunk's usage
+    /// log, `recent`. [default: the top-level setting]
     pub existing: Option<Existing>,
     /// `splunk_license_usage` to parse Splunk's usage log. Without a format, the bytes in the files are counted.
     pub format: Option<WatchFormat>,

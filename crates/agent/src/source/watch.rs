@@ -23,7 +23,8 @@ use crate::spool::disk::Disk;
 const INTERVAL: Duration = Duration::from_secs(60);
 /// Delay between the reads of two sources, chosen so that the maximum number of sources fits into the interval.
 const SPACING: Duration = Duration::from_millis(25);
-/// Timeout for sending a reading to the cluster. After that, the next reading supersedes it.
+/// Timeout for sending a reading to the cluster. After that, the next reading supersedes it. The cluster takes a
+/// delayed reading for newer than it is, so this also bounds that error.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// A reading that the cluster has accepted.

@@ -39,7 +39,7 @@ pub(super) const AT: Parameter = parameter(
 pub(super) const AUDIT: Parameter = parameter("audit", Boolean, "Omit usage reports and other bulk records.");
 pub(super) const BEFORE: Parameter = parameter("before", Integer, "Return only records before this sequence number.");
 pub(super) const BRIEF: Parameter =
-    parameter("brief", Boolean, "Allow the server to omit the events of large records.");
+    parameter("brief", Boolean, "Omit the events and `about` of records over 1 KB that have no `origin`.");
 pub(super) const DESCRIBE: Parameter =
     parameter("describe", Boolean, "With `before`, say in words what the records changed.");
 pub(super) const BY: Parameter = parameter(
@@ -97,8 +97,14 @@ pub(super) const NONCE: Parameter = parameter(
     Text,
     "A hexadecimal string to include in the proof. Use a random value to ensure that the proof is fresh.",
 );
-pub(super) const OBJECT: Parameter =
-    parameter("object", Text, "Return only records about the pool, license, slave, user or seat type with this name.");
+pub(super) const OBJECT: Parameter = parameter(
+    "object",
+    Text,
+    "Return only records about the pool, license, slave, user or seat type with this name. This includes refused \
+     requests, and the ends of days on which a pool or stack was over quota. A license can always be found by its \
+     id, but by its label only while it is installed. The record that ends a session names neither its seat type \
+     nor its holder.",
+);
 pub(super) const OBJECT_NAMES: Parameter =
     parameter("name", Repeated, "Return only items with this `name` or `target`. May be repeated.");
 pub(super) const PAYING_GROUP: Parameter =
@@ -127,8 +133,12 @@ pub(super) const REPLAY: Parameter = parameter(
     "In a dry run, evaluate the change against this many days of past usage, such as 30d. The result is \
      returned in the `replay` field (see DryRunReplay).",
 );
-pub(super) const SEARCH: Parameter =
-    parameter("search", Text, "Return only items whose name or label contains this text, ignoring case.");
+pub(super) const SEARCH: Parameter = parameter(
+    "search",
+    Text,
+    "Return only items whose name or label contains this text, ignoring case. It also matches a slave's GUID; a \
+     license's owner, kind and id; a session's user, type, address and client; and a token's user.",
+);
 pub(super) const SEQ: Parameter = parameter("seq", Integer, "The sequence number of the record.");
 pub(super) const SERIES: Parameter =
     parameter("series", OneOf(&["true", "false"]), "Revoke all revisions of the license.");
@@ -161,8 +171,12 @@ pub(super) const SPLIT_BY: Parameter =
     parameter("by", OneOf(&["index", "workers"]), "Split volume by index or, with `type`, seats by worker time.");
 pub(super) const TO: Parameter = parameter("to", Date, "The last license day to include.");
 pub(super) const TO_TIME: Parameter = parameter("to", Text, "The latest date or time, inclusive.");
-pub(super) const USAGE_POOL: Parameter =
-    parameter("pool", Text, "Return only this pool's usage, which can be grouped by slave or sourcetype.");
+pub(super) const USAGE_POOL: Parameter = parameter(
+    "pool",
+    Text,
+    "Return only this pool's usage, which can be grouped by slave or sourcetype. Past days have fewer rows if \
+     there are more than 200 pools, and no rows by slave if there are more than 250,000 slaves.",
+);
 pub(super) const WAIT_MS: Parameter =
     parameter("wait_ms", Integer, "How long to wait for the next record, in milliseconds (at most 30000).");
 pub(super) const WITHIN: Parameter =

@@ -29,7 +29,8 @@ pub(super) struct SeatOptions {
     /// How long to wait if no seat is free, such as 10m
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     wait: Option<Duration>,
-    /// Name that identifies this client, such as a host name or a job id
+    /// Name that identifies this client, such as a host name or a job id; if it is empty, `seat run` uses the host, the
+    /// job or process id, and the program
     #[arg(long, default_value = "")]
     client: String,
 }

@@ -32,7 +32,8 @@ Examples:
   quartermaster status --check --ignore pool_runs_out:web
   quartermaster status -o json
 
-Exits with 0 if the cluster is healthy, and with 5 otherwise.
+Exits with 0 if the cluster is healthy, and with 5 if it is not. Exits with 3 if no node can be reached,
+and with 4 if you are not signed in or lack the view permission.
 
 With --check, exits with 0 if there are at most notes, 1 for warnings, 2 for problems and urgent warnings,
 and 3 if it gets no answer.";

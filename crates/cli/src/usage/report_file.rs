@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 /// The maximum number of reports in a file. The command holds them and their results in memory.
 const MAX_REPORTS: usize = 500_000;
-/// The maximum number of rows (amounts of bytes) and levels (values of gauges) in all reports together.
+/// The maximum number of rows (amounts of bytes) and levels (current counts) in all reports together.
 const MAX_ROWS: usize = 2_000_000;
 /// The maximum size of one report. It is several times a node's limit, to leave room for indentation.
 const MAX_REPORT_BYTES: usize = 8 << 20;

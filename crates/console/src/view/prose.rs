@@ -82,7 +82,7 @@ impl Prose {
         }
 
         let (name, _) = rest.strip_prefix("docs/")?.split_once(".md")?;
-        let path = &rest[.."docs/.md".len() + name.len()];
+        let path = &rest[.."docs/".len() + name.len() + ".md".len()];
         let is_page = name.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '/' | '-'));
         is_page.then_some((Span::Page(path), path.len()))
     }

@@ -294,32 +294,58 @@ fn run(
     let peers = shared.peers.clone();
     let mut tasks = tokio::task::JoinSet::new();
     for (name, task) in [
+        // Publishes the current leader and term.
         // This task ends when openraft stops or panics, so its end is reported under the name of Raft.
         ("Raft", background::track_leadership(node(), raft.clone()).boxed()),
+        // Stops the node if a replication task of openraft panics.
         ("replication", async move { peers.replication_panicked().notified().await }.boxed()),
+        // Stops the node if openraft has failed, and openraft if the node has failed.
         ("failure watch", background::watch_failure(node(), raft.clone()).boxed()),
+        // Sends the leader's heartbeats. On a follower, it waits for silence and campaigns.
         ("election", crate::cluster::election::run(node(), raft.clone(), log.clone()).boxed()),
+        // Proposes queued intents, or forwards them to the leader.
         ("write batching", batcher::run(node(), queues.writes).boxed()),
+        // Gets one read index for all waiting readers.
         ("linearizable read", linearizable::run(node(), log.clone(), queues.reads).boxed()),
+        // Asks a majority to confirm the leader, which readiness depends on.
         ("leader confirmation", background::confirm_leader(node()).boxed()),
+        // Polls the voters' clocks, and steps cluster time. The peers' cached reports would be too old for this.
         ("clock sync", crate::cluster::clock_sync::run(node()).boxed()),
+        // Reads the system's data for the cluster's time zone.
         ("time zone", zone::refresh(node()).boxed()),
+        // Proposes an entry when a timed event is due.
         ("deadline", background::advance_time(node()).boxed()),
+        // Proposes a position at which all nodes compute the digest of their state.
         ("state digest", background::request_state_digests(node()).boxed()),
+        // Fetches each peer's report for the status and the choice of a successor, and compares state digests.
         ("peer reports", report::poll_peers(node()).boxed()),
+        // Measures the file system for this node's report.
         ("disk space", report::measure_disk(node()).boxed()),
+        // Transfers leadership if a majority cannot connect to the leader.
         ("reachability", background::give_up_unreachable_leadership(node(), raft.clone()).boxed()),
+        // Keeps the log within its size limit.
         ("log purge", purge::run(node(), raft.clone(), log.clone(), flush_policy.keep_log_bytes).boxed()),
+        // Completes an interrupted change of voters.
         ("membership", crate::cluster::joint::finish(node(), raft.clone()).boxed()),
+        // Makes room on a full disk, and drops expired records.
         ("retention", crate::apply::sweep::run(node(), flush_policy.drop_when_full).boxed()),
+        // Merges the journal's files, and verifies their checksums.
         ("maintenance", maintenance::run(node()).boxed()),
+        // Detects stalled commits, and makes an idle leader write blank entries.
         ("commit watch", commits::watch(node(), raft.clone(), log.clone()).boxed()),
+        // Stops the node if a peer's greeting proves that it has lost data.
         ("founding check", history::stop_on_conflict(node(), raft.clone(), log.clone()).boxed()),
+        // Stops the node if a majority has another history. This needs fresh responses instead of cached reports.
         ("history comparison", history::poll::run(node()).boxed()),
+        // Detects that the node has a leader but cannot get writes committed.
         ("busy check", busy::watch(node()).boxed()),
+        // Resolves the peers' host names, and saves their IP addresses.
         ("name lookup", addresses::watch(node()).boxed()),
+        // Saves the addresses at which the peers may be found during a move.
         ("known addresses", known_addresses::watch(node()).boxed()),
+        // Transfers leadership if the leader's disk hangs or its files are damaged.
         ("handover", handover::run(node(), raft.clone()).boxed()),
+        // Bootstraps the cluster if necessary, catches up, and starts serving.
         // A task that ends counts as a failure of the node, so this one waits forever once its work is done.
         ("startup", become_ready(node(), raft.clone(), first).then(|()| std::future::pending()).boxed()),
     ] {

@@ -32,6 +32,8 @@
 //!
 //! If the sequence numbers have a gap, the segments before it have been released. A record that a crash left half
 //! written was never acknowledged and is ignored. It cannot damage another record, because no two records share a page.
+//!
+//! The file is sparse, because prefilling segments with zeros would stall all nodes that share a disk.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};

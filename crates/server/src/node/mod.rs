@@ -272,12 +272,14 @@ fn spawn_tasks(
 ) -> Tasks {
     let replica = &context.replica;
     let mut tasks = Tasks::default();
+    // Moves recorded samples into the histograms.
     tasks.spawn("histograms", async move {
         loop {
             tokio::time::sleep(METRICS_DRAIN_INTERVAL).await;
             recorder.upkeep();
         }
     });
+    // Updates the metrics of the replica and the disk.
     tasks.spawn("gauges", gauges::run(replica.clone(), config.data_dir.clone()));
     tasks.spawn("recording token use", token_use::run(Arc::clone(context)));
     tasks.spawn("reloading certificates", Arc::clone(certificates).watch());

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::{Severity, Timestamp};
 
 /// The list of problems that need attention.
+///
+/// For an earlier time, it omits problems with nodes, backups and providers. Other users' tokens are only counted,
+/// unless the caller has the `manage_users` permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

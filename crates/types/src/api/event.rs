@@ -108,7 +108,7 @@ events! {
     EpochClosed { slave: String, epoch: String }
     /// A license day ended.
     DayClosed { day: Date, totals: DayTotals, bulk_head: String, next_day: Date }
-    /// A day's totals were finalized after late reports had changed them.
+    /// A day's totals were finalized, including the reports that arrived after its end.
     DaySettled { day: Date, totals: DayTotals }
     /// A slave's label was changed.
     SlaveEdited { slave: String, label: String }

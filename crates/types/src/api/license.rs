@@ -58,7 +58,7 @@ pub struct License {
     pub installed: Option<Timestamp>,
     /// The entitlements and conditions of the license.
     pub terms: Vec<Term>,
-    /// True for the built-in license that every cluster starts with, while no slave reports the gauge that it limits.
+    /// True for the built-in license that every cluster starts with, while no slave reports the level that it limits.
     /// Tables omit such a license. Absent if it is false.
     #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub unused: bool,
@@ -201,11 +201,11 @@ pub enum Term {
         /// Maximum number of concurrent legal holds.
         legal_holds: Option<u64>,
     },
-    /// A limit on a gauge that slaves report.
+    /// A limit on a level that slaves report.
     Level {
-        /// The name of the gauge.
+        /// The name of the level.
         level: String,
-        /// The limit on the gauge's total across all slaves, excluding silent ones; null for no limit.
+        /// The limit on the level's total across all slaves, excluding silent ones; null for no limit.
         limit: Option<u64>,
     },
     /// Features that do not belong to a stack.

@@ -32,6 +32,11 @@ pub struct Change {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub license: Option<String>,
     /// The field name. Names that end in `_bytes` are sizes.
+    ///
+    /// A group has `active`, a license `state`, a limit `limit`, and a feature `enabled`. Seats have `seats`,
+    /// `workers`, `held` and `waiting`. Stacks and pools have `quota_bytes`, which is the effective quota, and `over`,
+    /// which is true if today's quota is exceeded. A stack also has `max_violations` and `window_days`, and a pool
+    /// `slaves` and `in_violation`.
     pub field: String,
     /// The current value; null if the object does not exist.
     pub before: Value,
@@ -39,6 +44,9 @@ pub struct Change {
     pub after: Value,
     /// The time at which the change takes effect, if it depends on a license that is not valid yet. Absent if the
     /// change is immediate.
+    ///
+    /// For an added license, `before` and `after` are the values just before and after this time. For a removed one,
+    /// they are the values without and with the write.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Timestamp>,
 }

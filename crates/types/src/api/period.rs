@@ -71,7 +71,7 @@ string_enum! {
     pub enum DayState {
         /// Some or all of the day is missing.
         Unknown = "unknown",
-        /// The day has not ended, or still accepts late reports.
+        /// The day has not ended, or still accepts reports.
         Provisional = "provisional",
         /// Only an adjustment or late usage can change the figures.
         Final = "final",

@@ -145,7 +145,7 @@ pub struct Slave {
     pub last_report: Timestamp,
     /// True if the slave has not reported for longer than `silent_after_ms`.
     pub silent: bool,
-    /// The latest values of the slave's gauges.
+    /// The slave's latest levels.
     pub levels: BTreeMap<String, u64>,
 }
 

@@ -126,7 +126,7 @@ pub struct SourceMeter {
     pub name: String,
     /// The unit, such as `bytes` or `nodes`.
     pub unit: String,
-    /// True if the meter is reset to 0 every day, false if it is a gauge.
+    /// True if the meter is reset to 0 every day, false if it is a current count.
     pub daily: bool,
     /// The limit; null if there is none.
     pub limit: Option<u64>,

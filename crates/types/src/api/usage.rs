@@ -100,6 +100,7 @@ pub struct UsageRow {
 }
 
 /// Usage over the last 48 hours, grouped by the hour in which it was reported.
+/// Hours are in UTC. A report for a day that has already ended does not count toward any hour.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

@@ -9,6 +9,8 @@
 //!     ann ws1 /dev/pts/0 (v1.0) (lic1/27000 101), start Mon 3/1 9:00, 4 licenses
 //!     7 RESERVATIONs for GROUP verification (lic1/27000)
 //! ```
+//!
+//! If spaces in a user or display name make a holder's host ambiguous, its seats count as outside use.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -69,7 +69,7 @@ pub struct Report {
     /// The volume used, broken down by sourcetype, host, source and index.
     #[serde(default)]
     pub rows: Vec<Row>,
-    /// Current gauge values by name, such as `{"ram_shards": 3}`.
+    /// Current levels by name, such as `{"ram_shards": 3}`.
     #[serde(default, deserialize_with = "whole_number::by_name")]
     pub levels: Option<BTreeMap<String, u64>>,
 }
@@ -119,7 +119,7 @@ pub struct ReportResult<'a> {
     pub reason: Option<&'static str>,
     /// The GUID of the slave.
     pub slave: &'a str,
-    /// For a late report, the license day that it was counted on.
+    /// If the report is for an earlier day, the license day that it was counted on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub day: Option<super::Date>,
     /// The bytes of sourcetypes that no license in the slave's stack allows. They are still counted.

@@ -10,6 +10,8 @@
 //! | `--on-loss continue` | run on | run on, and queue again unless it is bound | as in the previous column |
 //!
 //! A background task renews the seats. `enforce` implements the first row of the table, and `tolerate` the other two.
+//!
+//! A job that stays suspended past its lease cannot tell an operator's release from an expiry.
 
 use std::time::Duration;
 

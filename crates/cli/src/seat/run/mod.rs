@@ -62,6 +62,11 @@ Examples:
   quartermaster seat run sim --wait 2h --linger forever -- ./start-in-background.sh
   quartermaster seat run sim --issuer vendor.pem.pub --released 2027-03-01 -- ./solve input
 
+The program gets QUARTERMASTER_SEAT, QUARTERMASTER_WORKERS, and QUARTERMASTER_CONTEXT if you chose one.
+With --issuer, QUARTERMASTER_FEATURES lists the features that all of its seats have.
+Other commands accept the job's client name without the program, as in 'node7 job 4711'.
+Before the program starts, the signals TERM, INT, HUP, QUIT and ALRM cancel the wait.
+
 Exit codes: the program's own, or 128 plus the number of the signal that killed it. Otherwise:
    75  no seat became free in time, or a seat was lost
   125  quartermaster failed for another reason

@@ -10,6 +10,9 @@
 //! For example, Ctrl-C kills the witness, which is noted in `witnessed`, and a new witness starts. The wrapper's copy
 //! of SIGINT waits in `pending` for 100 ms, and is then reported as having reached the group. After `kill PID`, the
 //! witness is still alive at that point, so the caller has to forward the signal.
+//!
+//! If an overloaded machine delays one copy of a signal for every process by more than those 100 ms, the program may
+//! get that signal twice.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;

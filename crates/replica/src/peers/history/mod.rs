@@ -12,6 +12,19 @@
 //! - If the nodes have applied different entries, either may be wrong. They exchange no more Raft messages, but keep
 //!   comparing, so that `cluster::history` can find out which side has a majority. Each comparison replaces the
 //!   previous verdict, because a snapshot can remove a difference in entries that hold no writes.
+//!
+//! These are the ways in which two histories could share an identity, and what prevents each:
+//!
+//! - A prepared file is bootstrapped twice, or a directory is copied before its first start: the marks differ.
+//! - A disk is rolled back to when its node was the only voter: a peer knows of a later membership change.
+//! - A voter's disk is rolled back to before its first start: a voter with an empty log is rejected.
+//! - Any other rollback, or a clone: a running leader or former leader remembers what the node has acknowledged.
+//! - A rollback that no running node remembers: the summaries contradict each other.
+//! - A ticket or prepared file is reused: the leader rejects a join that uses a voter's id.
+//! - A cluster is formed, restored or rescued again: each run creates a new cluster id.
+//!
+//! Once a process has caught up with a leader that a majority confirms, an old acknowledgement no longer stops it.
+//! Otherwise a single returning node could stop a majority that has already continued.
 
 mod founding;
 mod summary;

@@ -1,4 +1,13 @@
 //! Runs the random scenarios, and checks that a seed repeats exactly.
+//!
+//! Each seed runs one of four scenarios, with up to five voters:
+//!
+//! - Faults under load: links, disks, clocks and nodes fail while clients use every node. The clients' observations
+//!   must be linearizable, and the guaranteed times must hold without any margin.
+//! - Operator: under the same load, an operator changes the membership, mistypes addresses and repeats commands. After
+//!   each step, every running member must accept a write in time, and have the expected voters.
+//! - Rollbacks: nodes return to earlier copies of their disks. If a majority agrees, the others must follow it or stop.
+//! - Days: all clocks step past midnight while nodes are down. Every node must end with the same history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

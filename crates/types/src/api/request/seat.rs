@@ -122,6 +122,23 @@ impl NewSeatBinding {
 }
 
 /// A request to check out a seat and its workers.
+///
+/// A request that is larger than a seat limit fails with `no_workers_left`. One that finds too little room in the limit
+/// and does not queue fails with `seats_per_user`. Both errors include `limit_of`.
+///
+/// A waiting request gets a 401 if its token is revoked. It keeps its place, so repeat it with a new token and the same
+/// idempotency key. Otherwise, wait with heartbeats, because the journal keeps every repeated checkout forever.
+///
+/// If the job of a bound type keeps running after its lease has ended, send the header `Quartermaster-Lease: short`
+/// with the checkout. The seats of a dead job are then freed sooner.
+///
+/// If the license server has refused the job, return the seat with the header `Quartermaster-Job: refused`. The next
+/// checkout with the same user and client name then gets the same place in the queue. The value `succeeded` is
+/// accepted, but has no effect.
+///
+/// If the job has not started and will ask again, return the seat with the header `Quartermaster-Seat: unused`. The job
+/// then keeps its place for a day, and no seats are withheld. The cluster supports this if its queue entries have
+/// `keeps_places`. When a queue entry is returned, the header only prevents a true denial.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

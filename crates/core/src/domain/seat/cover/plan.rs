@@ -13,6 +13,9 @@
 //! For example, a seat with 6 workers is borrowed until day 20. The best license, A, has room for a seat and 4 workers,
 //! and B has room for 8 workers. Both end on day 10, when the renewal C begins with the same features. The first stage
 //! takes the seat and 4 workers from A, and 2 workers from B. The second takes the seat and all 6 workers from C.
+//!
+//! The best license covers the most recent releases. Ties are broken by the number of features, and then by the latest
+//! expiry. A seat that moves still counts against its old license until its last proof and the grace period have ended.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
