@@ -244,8 +244,8 @@ fn report(step: &Step<'_>, is_dry_run: bool) {
 fn warn_of_leftovers(plan: &Plan<'_>) {
     for license in plan.leftovers() {
         warnings::warn(&format!(
-            "{} is not among the server's current licenses, but still adds {}; run `quartermaster license remove {}`, \
-             or add its file to this command",
+            "{} is not among the server's current licenses, but still adds {}; if this input is up to date, \
+             run `quartermaster license remove {}`, or add its file to this command",
             name_and_id(license),
             summary(license),
             short_id(&license.id)

@@ -495,7 +495,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!(
                 "{user} has borrowed seat {seat} until {until}, and its site-bound license allows no early release"
             ),
-            "wait until then; to keep the user from borrowing the seat again, disable the account",
+            "wait until then; to keep the user from borrowing the seat again, disable the account, unless others share it",
         )
         .command("user edit NAME --disable"),
         Refusal::SeatIsBorrowed { seat, user, until, site_bound: false } => conflict(

@@ -78,7 +78,7 @@ impl From<SignError> for Problem {
 impl From<Obstacle> for Problem {
     fn from(obstacle: Obstacle) -> Problem {
         let hint = match obstacle.kind {
-            ObstacleKind::UnknownInput => "docs/guides/licenses.md lists what to request from each vendor's server",
+            ObstacleKind::UnknownInput => "see docs/guides/licenses.md for what to request from each vendor's server",
             ObstacleKind::NoSuccessor { .. } | ObstacleKind::Gap => "to keep both licenses, use Install or Renew",
             ObstacleKind::TwoServers => "upload one, and monitor the other server as a source (docs/guides/sources.md)",
             ObstacleKind::Contradiction => "upload only the newer one",

@@ -122,7 +122,9 @@ impl Proposal {
             let name = name_and_id(license);
             let amount = joined(grants(license));
             let text = format!("License {name} is not among the server's current licenses, but still adds {amount}.");
-            let notice = Notice::new(Tone::Warning, text).more("Remove it, unless it belongs to another server.");
+            let notice = Notice::new(Tone::Warning, text).more(
+                "Remove it, unless your input is outdated or incomplete, or the license belongs to another server.",
+            );
             notices.push(notice.link("See the license", Url::page("license").with("name", &license.id)));
         }
         if self.changes_nothing() {
