@@ -10,7 +10,7 @@ use super::estate::{DAY, Estate, HOUR, lines};
 /// Returns the kinds of the warnings and errors, except for the lack of any backup.
 async fn warnings(estate: &Estate) -> String {
     let mut items = estate.get("attention").await["items"].take();
-    items.as_array_mut().unwrap().retain(|item| item["severity"] != "INFO" && item["kind"] != "no_backup");
+    items.as_array_mut().expect("a list").retain(|item| item["severity"] != "INFO" && item["kind"] != "no_backup");
     lines(&items, &["kind"]).join(" ")
 }
 

@@ -81,7 +81,7 @@ async fn a_full_early_renewal_warns_only_if_the_use_needs_both_licenses() {
 
 #[tokio::test]
 async fn smaller_renewals_earlier_purchases_and_gaps_still_warn() {
-    let cases: [(&[(u64, &str)], [bool; 3]); 8] = [
+    let cases: [(&[_], _); 8] = [
         (&[(3, EARLY)], [false; 3]),
         (&[(1, EARLY), (1, "2026-12-13")], [false; 3]),
         (&[(1, EARLY)], [true; 3]),

@@ -65,7 +65,7 @@ fn the_figures_stay_right_and_cron_sends_the_expected_mails() {
 }
 
 fn utc(time: DateTime) -> Timestamp {
-    Offset::UTC.to_timestamp(time).unwrap()
+    Offset::UTC.to_timestamp(time).expect("the time is in range")
 }
 
 struct Year {
@@ -270,7 +270,7 @@ impl Year {
     /// Checks that a statement bills no more than was used, and lacks only the slaves and days that it names.
     fn check_statement(&mut self, from: Date, to: Date) {
         let statement = self.site.cluster.get(0, &format!("/api/v1/statement?from={from}&to={to}"));
-        let date = |value: &Value| value.as_str().unwrap().parse::<Date>().unwrap();
+        let date = |value: &Value| value.as_str().expect("a string").parse::<Date>().expect("a date");
         let is_named = |usage: &&Usage| {
             let mut entries = statement["missing_data"].as_array().into_iter().flatten();
             entries.any(|entry| {
@@ -281,7 +281,7 @@ impl Year {
         let month = self.ledger.iter().filter(|usage| (from..=to).contains(&usage.day));
         let used: u64 = month.clone().map(|usage| usage.bytes).sum();
         let named: u64 = month.filter(is_named).map(|usage| usage.bytes).sum();
-        let billed = statement["used_bytes"].as_u64().unwrap();
+        let billed = statement["used_bytes"].as_u64().expect("a number");
 
         let is_right = (used - named..=used).contains(&billed);
         let [billed, used, named] = [billed, used, named].map(|bytes| bytes as f64 / GB as f64);
@@ -292,7 +292,7 @@ impl Year {
         let expected = Path::new(ROOT).join(MAILS);
         let is_update = std::env::var_os("UPDATE").is_some();
         let actual = if is_update { expected.clone() } else { self.site.cluster.path("mails.txt") };
-        fs::write(&actual, format!("{}\n", self.all_mails.trim_end())).unwrap();
+        fs::write(&actual, format!("{}\n", self.all_mails.trim_end())).expect("the file is writable");
 
         let diff = Command::new("diff").arg("-u").arg(expected).arg(actual).run();
         self.check(diff.is_success(), format!("the mails have changed; UPDATE=1 accepts them:\n{}", diff.text()));

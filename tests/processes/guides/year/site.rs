@@ -49,12 +49,12 @@ impl Site {
         let mut site =
             Site { cluster, servers, is_firewall_open: true, mock, closed_port: free_address(), clock_offset };
         for folder in [ADMIN_HOST, SCRIPT_HOST, "usr/local/bin", "etc/quartermaster-check", "srv/disk"] {
-            fs::create_dir_all(site.cluster.path(folder)).unwrap();
+            fs::create_dir_all(site.cluster.path(folder)).expect("the directory is writable");
         }
         for (name, script) in cron::scripts() {
             let path = site.cluster.path("usr/local/bin").join(name);
-            fs::write(&path, site.localize(&script)).unwrap();
-            fs::set_permissions(&path, Permissions::from_mode(0o755)).unwrap();
+            fs::write(&path, site.localize(&script)).expect("the directory is writable");
+            fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("the script exists");
         }
         site.renew_token();
         site
@@ -66,8 +66,8 @@ impl Site {
         create.clock_offset(&self.clock_offset).run().succeeds();
 
         let file = self.cluster.path("test.token");
-        self.cluster.token = fs::read_to_string(&file).unwrap().trim().to_owned();
-        fs::remove_file(file).unwrap();
+        self.cluster.token = fs::read_to_string(&file).expect("the token was saved").trim().to_owned();
+        fs::remove_file(file).expect("the directory is writable");
     }
 
     /// Moves the clock forward, and waits until cluster time has followed.
@@ -77,21 +77,25 @@ impl Site {
         self.servers.lock().today = time.date();
 
         wait_for("cluster time follows the clock", || {
-            let now: Timestamp = self.cluster.view(0)["time"].as_str().unwrap().parse().unwrap();
+            let now: Timestamp = self.cluster.view(0)["time"].as_str().expect("a string").parse().expect("a time");
             if now >= utc(time) { Ok(()) } else { Err(now.to_string()) }
         });
     }
 
     /// Creates the day's backup that the manual's script measures, as a sparse file.
     pub(super) fn store_database_backup(&self, day: Date, bytes: u64) {
-        File::create(self.cluster.path(&format!("srv/disk/{day}"))).unwrap().set_len(bytes).unwrap();
+        File::create(self.cluster.path(&format!("srv/disk/{day}")))
+            .expect("the directory is writable")
+            .set_len(bytes)
+            .expect("a sparse file");
     }
 
     /// Runs a command as cron does: with `sh`, in the home directory, and with both output streams combined.
     pub(super) fn run(&self, host: &str, line: &str) -> Output {
         let home = self.cluster.path(host);
-        let programs = Path::new(BINARY).parent().unwrap().display();
-        let path = format!("{}:{programs}:{}", self.localize("/usr/local/bin"), std::env::var("PATH").unwrap());
+        let programs = Path::new(BINARY).parent().expect("an absolute path").display();
+        let path =
+            format!("{}:{programs}:{}", self.localize("/usr/local/bin"), std::env::var("PATH").expect("PATH is set"));
         let shell = Command::shell(format!("exec 2>&1; {}", self.localize(line)));
         let shell = shell.env("PATH", path).env("HOME", &home).current_dir(&home).clock_offset(&self.clock_offset);
 
@@ -105,7 +109,8 @@ impl Site {
 
     /// Runs a cron job, and returns the body of its mail, which is empty if cron would send none.
     pub(super) fn run_job(&self, host: &str, line: &str) -> String {
-        let mut output = self.run(host, line).stdout().replace(self.cluster.folder.path().to_str().unwrap(), "");
+        let mut output =
+            self.run(host, line).stdout().replace(self.cluster.folder.path().to_str().expect("a UTF-8 path"), "");
         for address in [self.cluster.nodes[0].api, self.closed_port] {
             output = output.replace(&address.to_string(), "n1:8089");
         }
