@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::clock;
 use super::members::system;
-use crate::log::LogStore;
+use crate::log::{LogHandle, LogId, LogStore, Vote};
 use crate::node::purge;
 use crate::node::shared::{Dirs, Raft, Shared};
 use crate::node::start::{ATTEMPT_TIMEOUT, StartError};
@@ -87,11 +87,20 @@ impl FirstCommand {
     }
 }
 
+/// Returns true if the node has voted for itself, but has no log. A crash during its first start can cause this, because
+/// a vote is synced before the entries of its group. openraft then refuses to initialize the node, which has no members.
+pub(crate) fn has_only_vote(log: &LogHandle, node: u64) -> bool {
+    log.last().is_none() && log.voted_leader().is_some_and(|leader| leader.node_id == node)
+}
+
 /// Adds an entry to the log that makes this node the only member, so that it can lead without the others.
 pub(crate) async fn make_only_member(log: &mut LogStore, node: u64, member: &Member) -> Result<(), StartError> {
     let state = log.get_log_state().await.map_err(failed)?;
-    let Some(mut id) = state.last_log_id else { return Ok(()) };
-    id.index += 1;
+    let id = match state.last_log_id {
+        Some(last) => LogId::new(last.leader_id, last.index + 1),
+        // This is the id that openraft gives to the first entry.
+        None => LogId::new(Vote::new(0, node).leader_id, 0),
+    };
 
     let only = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, member.clone())]));
     let entry = EntryOf::<TypeConfig>::new_membership(id, only.map_err(failed)?);

@@ -167,7 +167,7 @@ pub(crate) async fn start(
     let handle = log.handle();
     // During a restore, the stored members belong to the old cluster. This node leads alone and contacts none of them.
     let restores = is_restore_pending(first.as_ref(), &applied_state.ledger.state.cluster_id, &options);
-    if restores && handle.last().is_some() {
+    if (restores && handle.last().is_some()) || (first.is_some() && bootstrap::has_only_vote(&handle, options.node)) {
         bootstrap::make_only_member(&mut log, options.node, &options.member).await.map_err(StartError::other)?;
     }
 

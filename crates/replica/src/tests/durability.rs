@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use openraft::storage::RaftLogStorage as _;
 use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::command::{Command, Intent};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
@@ -9,6 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use super::fixture::{Fixture, Node, admin, copy, long_deadline, usage, wait_until};
 use crate::apply::flusher::Order;
+use crate::log::{LogOptions, LogStore, Vote};
+use crate::node::shared::Dirs;
 use crate::{FlushPolicy, Unavailable};
 
 /// The flusher writes only on request, so the disk has exactly what the test asked for.
@@ -250,4 +253,19 @@ async fn all_nodes_compute_the_same_state_digest_at_a_mark() {
     for node in &nodes {
         node.replica.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_node_that_crashed_between_its_vote_and_its_first_entry_forms_the_cluster() {
+    let save_vote = async |root| {
+        let dirs = Dirs { root };
+        let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("the log opens");
+        log.save_vote(&Vote::new(1, 1)).await.expect("the vote is saved");
+    };
+    let fixture = Fixture::new();
+    let first = fixture.first_after(save_vote).await;
+
+    let second = fixture.join(&first).await;
+    reports(&first, 1..=2).await;
+    assert_eq!(second.used("s1").await, 20);
 }

@@ -97,10 +97,16 @@ impl Fixture {
 
     /// Creates and starts the first node of a new cluster.
     pub(crate) async fn first(&self) -> Node {
+        self.first_after(async |_| {}).await
+    }
+
+    /// Like [`Fixture::first`], but lets the test change the data directory before the start.
+    pub(crate) async fn first_after(&self, change: impl AsyncFnOnce(PathBuf)) -> Node {
         let (listener, address) = listen();
         let dir = self.path("n1");
         let first = first_command(&address, &noon_zone());
         create(&dir, Some(&first)).expect("a new node");
+        change(dir.clone()).await;
         let node = self.start_on(1, &dir, listener, &address);
         node.wait_until_serving().await;
         node
