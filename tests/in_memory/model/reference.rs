@@ -220,7 +220,10 @@ impl Model {
     pub(crate) fn drop_with(&self, license: &License, used: impl Fn(usize) -> u64) -> Option<(u64, u64)> {
         let (all, until) = (self.installed(license.stack), license.until());
         let signed: Vec<License> = all.iter().map(|it| License { added: 0, ..(*it).clone() }).collect();
-        let bought = sum(&Vec::from_iter(&signed), license.starts.max(license.expires - 90 * DAY));
+        let bought = sum(
+            &Vec::from_iter(&signed),
+            (license.starts + DAY).clamp(license.expires - 90 * DAY, license.expires - 1),
+        );
         let last = self.day_of(self.now.min(license.expires - 1));
         let needed = (last.saturating_sub(7)..=last).map(used).fold(bought, u64::max);
 

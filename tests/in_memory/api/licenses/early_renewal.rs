@@ -98,6 +98,16 @@ async fn smaller_renewals_earlier_purchases_and_gaps_still_warn() {
 }
 
 #[tokio::test]
+async fn a_license_that_starts_together_with_a_short_one_is_not_its_renewal() {
+    for (starts, warns) in [("2026-11-12T00:01:00Z", true), (EARLY, false)] {
+        let site = Site::new().await;
+        site.install(Native, term(Native, 2, "2026-11-12", EXPIRES)).await;
+        site.install(Native, term(Native, 2, starts, LATER)).await;
+        assert_eq!(site.warns_on([0, 21]).await, [warns; 2], "{starts}");
+    }
+}
+
+#[tokio::test]
 async fn only_the_week_before_now_or_before_the_expiry_must_fit() {
     for format in [Splunk, Nuix] {
         let site = Site::renewed(format, &[(2, EARLY)]).await;

@@ -8,6 +8,8 @@
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
+use quartermaster_types::duration::DAY_MS;
+
 use super::allowance::{Allowance, stated_levels};
 use super::overlap::{before_overlap, peak_use};
 use crate::domain::account::license::locks_out;
@@ -129,7 +131,10 @@ impl<'a> Coverage<'a> {
     /// Returns true if what remains after an expiry is as much as before any overlap, and enough for the recent use.
     fn is_renewed_early(&self, license: &License, allowance: Allowance<'a>, remaining: u64) -> bool {
         let Some(timeline) = self.timelines.get(&allowance) else { return false };
-        if remaining < self.total(allowance, &timeline.signed, before_overlap(license.starts, license.expires)) {
+
+        // Licenses that start within a day were bought together, even if one of them has a short term.
+        let first_day_ends = license.starts.plus_ms(DAY_MS).min(license.expires.minus_ms(1));
+        if remaining < self.total(allowance, &timeline.signed, before_overlap(first_day_ends, license.expires)) {
             return false;
         }
 
