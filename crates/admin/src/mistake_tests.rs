@@ -13,6 +13,7 @@ const MAY_HAVE_A_SIGN: &str = "after api_port before cost limit lines max_requeu
 
 /// Repeatable arguments that replace no stored list. They select, create an object, or change only the entries they name.
 const REPLACE_NO_LIST: &[&str] = &[
+    "status ignore",
     "usage report level",
     "agent watch",
     "cluster cert hosts",
