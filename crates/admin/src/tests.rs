@@ -249,6 +249,18 @@ fn commands_of(page: &str) -> Vec<Vec<String>> {
     lines.map(|line| words(line).into_iter().take_while(ends).collect()).collect()
 }
 
+/// Replaces the manual's shell expressions with values that a shell could give them.
+fn expanded(page: String) -> String {
+    let values = [
+        ("$(date -u +%F)", "2026-01-31"),
+        (r#"$(( $(date -ud "$day" +%s) / 86400 ))"#, "20484"),
+        ("$day", "2026-01-31"),
+        ("${size%%[!0-9]*}", "4096"),
+        ("$@", ""),
+    ];
+    values.into_iter().fold(page, |page, (expression, value)| page.replace(expression, value))
+}
+
 /// Replaces a placeholder with a value of its type, as a reader would.
 fn filled_in(word: &str) -> String {
     let value = match word {
@@ -271,7 +283,7 @@ fn every_command_in_the_docs_is_accepted() {
     let mut seen = 0;
     for path in pages.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
         let page = std::fs::read_to_string(&path).expect("a page");
-        for words in commands_of(&page.replace("$(date -u +%F)", "2026-01-31")) {
+        for words in commands_of(&expanded(page)) {
             seen += 1;
             let args = std::iter::once("quartermaster".to_owned()).chain(words.iter().map(|word| filled_in(word)));
             if let Err(error) = parse(args) {
