@@ -239,7 +239,8 @@ pub struct AgentConfig {
 }
 
 impl AgentSettings {
-    /// Reads a TOML file. The paths of its watches are relative to its directory.
+    /// Reads a TOML file. The paths of its watches are relative to its directory. Those in top-level keys are
+    /// relative to the current directory.
     ///
     /// # Errors
     /// Fails if the file cannot be read, or has an unknown setting.

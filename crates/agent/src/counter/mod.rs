@@ -5,6 +5,10 @@
 //!
 //! A series' new value and its increase are written to the spool together, like a file's offset and its growth. Where
 //! two scrapes leave it unclear whether bytes were already counted, they are not counted.
+//!
+//! Not every shipper has a usable counter. Cribl resets its counters every period, and the size metrics of the
+//! OpenTelemetry Collector are experimental. syslog-ng 4.8 does not serve its statistics over HTTP, and loses them on a
+//! restart, so its recipe uses mtail.
 
 pub(crate) mod check;
 pub(crate) mod endpoint;

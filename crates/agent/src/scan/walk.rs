@@ -2,6 +2,8 @@
 //!
 //! The walk matches every pattern one component at a time, starting at `/`. For example, `/var/log/*.log` finds
 //! `app.log`. It also finds `app.log.1` as a rotated form of that log, because its last bytes may not be counted yet.
+//! A watch of a whole directory matches `app.log.1` itself, so that file is reported under its rotated name if nothing
+//! of it was counted before the rotation.
 //!
 //! Symbolic links to files are followed. Links to directories could form a cycle, so they are only followed if a
 //! pattern names them. A file with several names is counted once, under the first name found.

@@ -4,6 +4,8 @@
 //! active *group* are in use. The indexers that draw on a pool are *peers*.
 //!
 //! Each stack and pool becomes a meter. The verdict has the server's violations, warning counts and messages.
+//!
+//! Splunk Cloud does not provide the `licenser` routes, so it cannot be read.
 
 use std::collections::BTreeSet;
 

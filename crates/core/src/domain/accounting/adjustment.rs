@@ -121,6 +121,7 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     let mut reported = volume::on(state, day).unwrap_or_default();
     add_changes(state, late_changes(state, day, day).collect(), &mut reported);
     let pool = name.as_ref().map(|name| find_pool(state, name, day, &reported)).transpose()?;
+    // Reported usage is not stored by pool and index together, so any index is accepted for the pool.
     let target = Target { day, pool, index };
 
     let others = of_pool(state, day, pool).filter(|other| other.target != target);
