@@ -3,6 +3,8 @@
 //! A context's `addr` are the addresses that the user gave, and its `members` are those that the client has since
 //! discovered from the cluster. All shells share the *current* context, except those that are *pinned* to a cluster by
 //! an environment variable.
+//!
+//! `serve`, `agent`, `bench`, `health`, and the commands that create nodes or check backups ignore contexts.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};

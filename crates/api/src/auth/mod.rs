@@ -6,6 +6,8 @@
 //!
 //! These checks are not final, because this node's state may be stale. The state machine checks the credential again
 //! when it applies a command.
+//!
+//! Credentials are checked when a request begins, so a download continues after its caller's access has ended.
 
 pub(crate) mod failure_log;
 pub mod login_failures;

@@ -2,6 +2,9 @@
 //!
 //! The caller is authorized against the current state. The node then rebuilds the earlier state from the journal, puts
 //! it in place of the call's snapshot (`call.view`), and runs the route's ordinary handler.
+//!
+//! There is no history of cluster health: the journal records the members, but not their Raft roles or whether they
+//! were running. If cluster time was set back, a time that occurred twice refers to the second, corrected occurrence.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;

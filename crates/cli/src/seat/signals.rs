@@ -1,4 +1,6 @@
 //! Signal handling for commands that hold a seat and must return it before they exit.
+//!
+//! A program inherits the signals that were ignored, except for SIGPIPE, which always has its default action.
 
 use std::future::poll_fn;
 use std::process::{Command, Stdio};

@@ -1,5 +1,7 @@
 //! Verifies ID tokens, following OpenID Connect Core 3.1.3.7 and RFC 8725. `jsonwebtoken` checks the signature and the
 //! registered claims; this module decides what it may accept.
+//!
+//! An ID token can be used repeatedly until it expires, so a node never stores or logs it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -51,6 +51,7 @@ pub(in crate::native) async fn promote(call: &mut Call) -> Result {
     let node = call.number()?;
     call.no_body().await?;
     if call.head.dry_run {
+        // Unlike the real request, a dry run does not check whether the node has caught up.
         check_member(call, node, |_role| true, "not a learner; it must join the cluster first")?;
         check_responsive(call, node)?;
     } else {

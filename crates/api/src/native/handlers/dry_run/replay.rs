@@ -3,6 +3,8 @@
 //! This runs after the handler, which has left the states before and after the change in `head.preview`. For example,
 //! if a pool used 8, 12 and 9 GB, a replay with a quota of 10 GB reports one day over quota. A *meter* here is a stack
 //! or a pool.
+//!
+//! The column `WAS OVER` shows what actually happened, with the quota at the time.
 
 use std::sync::Arc;
 

@@ -5,6 +5,9 @@
 //!
 //! The *adjusted* figures include adjustments and late usage, and the *reported* figures neither. Not every grouping
 //! can include them, so responses list the days on which they are left out.
+//!
+//! A closed day keeps only the largest names of each pool, and combines the rest as "(other)". The list of changes
+//! skips any name that may be hidden in that row.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
