@@ -1,6 +1,8 @@
 //! Pauses the early dropping of usage records if the last drop has not freed the expected space, for example because
 //! file system snapshots still hold the deleted files. The pause is stored in a file, because a node on a full disk may
 //! restart every few seconds.
+//!
+//! An operator can end the pause by removing the files `dropped-*` from the data directory.
 
 use std::fs;
 use std::path::PathBuf;

@@ -14,6 +14,10 @@
 //!    90 s        100.5 s    slewed: half the normal speed
 //!   900 s        900 s      stepped if a majority of the clocks supports it, otherwise 101 s
 //! ```
+//!
+//! An entry that was stamped before an administrator set the time back, but is applied afterwards, would reintroduce
+//! the wrong time. Each stamp therefore includes the number of corrections so far, and stamps with an outdated count
+//! are ignored.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //! full disk could otherwise not free any space.
 //!
 //! The space is only released for a moment. Otherwise, the program that filled the disk would take it too.
+//!
+//! Releasing it may not free enough on ZFS, with file system snapshots, or if root has used the blocks that ext4
+//! reserves for it.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};

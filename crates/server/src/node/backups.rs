@@ -1,5 +1,7 @@
 //! Scheduled backups. The nodes that have a `backup_folder` take turns: each node delays its start according to its
 //! place in the rotation, and the first one that commits a `Begin` command creates the backup.
+//!
+//! A node deletes only the backups that it has created and can still read.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter};

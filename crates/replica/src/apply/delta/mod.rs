@@ -4,6 +4,8 @@
 //! the transfer is interrupted.
 //!
 //! The transport sees only a stream of bytes. It consists of [`Part`]s, each preceded by its length.
+//!
+//! An interrupted transfer starts again from the beginning.
 
 mod receive;
 mod room;

@@ -3,6 +3,8 @@
 //! A disk that was emptied or rolled back to an older copy breaks Raft's guarantee that all nodes share one history.
 //! Peers compare theirs in the greeting, and every second. The reason for a stop (the *verdict*) is stored in the data
 //! directory's `conflict` file, which keeps the node from starting again.
+//!
+//! The other nodes report the conflict until they restart, and then only list the stopped node as down.
 
 mod local;
 pub(crate) mod poll;

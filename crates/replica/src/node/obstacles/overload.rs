@@ -1,4 +1,6 @@
 //! Remembers that the API has turned clients away, so that the log and every node's status can say so.
+//!
+//! Overload does not fail `/readyz`, because a load balancer would only move the load to the remaining nodes.
 
 use std::time::Duration;
 

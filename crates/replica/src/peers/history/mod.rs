@@ -25,6 +25,10 @@
 //!
 //! Once a process has caught up with a leader that a majority confirms, an old acknowledgement no longer stops it.
 //! Otherwise a single returning node could stop a majority that has already continued.
+//!
+//! Versions up to 0.3 send no mark, and are accepted until the cluster adopts rules version 8. Versions up to 0.4 send
+//! no summary, and are accepted until rules version 9. A node that crashes before its first flush after joining has not
+//! stored its mark, and cannot notice a second bootstrap.
 
 mod founding;
 mod summary;

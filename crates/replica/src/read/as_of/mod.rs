@@ -2,6 +2,9 @@
 //!
 //! A node runs one such query at a time. It caches the last rebuilt state for a while, because queries for the same
 //! moment usually arrive together.
+//!
+//! With data from a release before 0.6, queries on one node may not reach the start of the oldest retained day,
+//! although those on another node do.
 
 mod archive;
 mod rebuild;
