@@ -102,6 +102,8 @@ def corrected(recorded: Question, release: Version) -> Question:
         add_untrusted_licenses(recorded, release)
     if release in exceptions.POOL_WARNINGS:
         correct_pool_warnings(recorded, release)
+    if release in exceptions.PROVISIONAL_NOTE:
+        reword_provisional_note(recorded)
     if release in exceptions.OLD_AGENTS:
         add_old_agents(recorded)
     if release in exceptions.UNKNOWN_REVISION:
@@ -236,6 +238,12 @@ def reword_accounts(recorded: Question) -> None:
     old = "16 accounts need a seat, but the licenses allow only 1"
     new = "this would exceed the licensed accounts of this cluster: 16 in use, 1 allowed"
     recorded["answer"] = json.loads(text.replace(old, new))
+
+
+def reword_provisional_note(recorded: Question) -> None:
+    """Removes the term "late usage" from the note about days that are not final, because it applies only to final days."""
+    text = json.dumps(recorded["answer"])
+    recorded["answer"] = json.loads(text.replace("Late usage reports can still add", "Reports can still add"))
 
 
 def add_untrusted_licenses(recorded: Question, release: Version) -> None:

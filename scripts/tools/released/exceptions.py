@@ -37,6 +37,7 @@ SILENCE_AS_LOSS = Releases((0, 7), (0, 7))
 ACCOUNT_WORDING = Releases((0, 7), (0, 8))
 UNTRUSTED_LICENSES = Releases((0, 4), (0, 8))
 POOL_WARNINGS = Releases((0, 4), (0, 9))
+PROVISIONAL_NOTE = Releases((0, 7), (0, 9))
 UNNAMED_SILENCE = Releases((0, 4), (0, 7))
 
 # Parts of responses that are not compared.

@@ -134,7 +134,7 @@ async fn the_renewal_view_shows_how_many_seats_were_needed() {
     let period = "from=2026-11-23&to=2026-11-24";
     let renewals = estate.get(&format!("renewals?{period}")).await;
     assert_eq!(renewals["seat_types"][0]["text"], "2 seats cover 99% of the time; 8 of 10 were never used.");
-    assert_eq!(renewals["notes"], json!(["Late usage reports can still add volume to the days from 2026-11-23."]));
+    assert_eq!(renewals["notes"], json!(["Reports can still add volume to the days from 2026-11-23."]));
     let rows = csv(&estate, &format!("renewals?{period}")).await;
     let levels: Vec<_> = rows.iter().filter_map(|row| row.split_once("\"seat_level\",\"cad\"")).collect();
     let levels: Vec<_> = levels.iter().map(|(_, rest)| rest.trim_matches(',').trim_end_matches(",true")).collect();

@@ -15,15 +15,13 @@ const RECORD: Column = (
 );
 const DAY: Column = ("day", "The license day, from midnight to midnight in the cluster's time zone.");
 const STACK: Column = ("stack", "The stack, which combines all volume licenses of one type.");
-const USED: Column = (
-    "used_bytes",
-    "Bytes that slaves reported for the day. Each report is counted once; late reports count toward the day of use.",
-);
+const USED: Column =
+    ("used_bytes", "Bytes that slaves reported for the day. Each report is counted once, toward the day of use.");
 const OVER: Column = ("over_bytes", "Bytes used in excess of the quota. Using exactly the quota is not an overage.");
 const STATUS: Column = (
     "status",
-    "open: the day has not ended. provisional: late reports are still accepted (for three days after the day ends). \
-         final: no more reports are accepted. as_closed: the total as of the end of the day; data on late reports is \
+    "open: the day has not ended. provisional: reports are still accepted (for three days after the day ends). \
+         final: no more reports are accepted. as_closed: the total as of the end of the day; data on later reports is \
          no longer available.",
 );
 const TYPE: Column = ("type", "The type of floating seat.");
@@ -97,7 +95,7 @@ pub(super) static LICENSES: Layout = Layout {
         ("owner", "The licensee."),
         (
             "of",
-            "The stack, seat type or gauge that the license applies to. Usage counts only against stacks in the \
+            "The stack, seat type or level that the license applies to. Usage counts only against stacks in the \
              active license group.",
         ),
         ("amount", "The amount that the license grants."),

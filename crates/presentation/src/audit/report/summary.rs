@@ -70,7 +70,7 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     let mut notes = Vec::new();
     let days_with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
     if let Some(day) = days_with(Status::Provisional).chain(days_with(Status::Open)).next() {
-        notes.push(format!("Usage from {day} onward is not final, because those days still accept late reports."));
+        notes.push(format!("Usage from {day} onward is not final, because those days still accept reports."));
     }
     if let Some(day) = days_with(Status::AsClosed).next_back() {
         notes.push(format!(

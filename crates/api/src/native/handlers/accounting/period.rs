@@ -74,10 +74,10 @@ pub(in crate::native) fn states(state: &State, period: Period, state_of: impl Fn
     ranges
 }
 
-/// Returns a note if some of a period's days still accept late reports.
-pub(in crate::native) fn late_reports_note(state: &State, period: Period) -> Option<String> {
+/// Returns a note if some of a period's days still accept reports.
+pub(in crate::native) fn provisional_note(state: &State, period: Period) -> Option<String> {
     let first = state.calendar.oldest().max(period.from);
-    (first <= period.to).then(|| format!("Late usage reports can still add volume to the days from {first}."))
+    (first <= period.to).then(|| format!("Reports can still add volume to the days from {first}."))
 }
 
 pub(in crate::native) fn count(items: usize) -> u32 {

@@ -58,7 +58,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     renewals.missing_data = missing_data::list(state, &past.missing_data, &mut renewals.notes);
 
     if !past.stacks.is_empty() {
-        renewals.notes.extend(period::late_reports_note(state, period));
+        renewals.notes.extend(period::provisional_note(state, period));
     }
     if adjustment::changes(state, period.from, period.to).next().is_some() {
         renewals.notes.push("The volume includes adjustments or late usage, which warnings do not follow.".to_owned());

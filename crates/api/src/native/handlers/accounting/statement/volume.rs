@@ -17,7 +17,7 @@ use quartermaster_core::projection::usage::breakdown::{Breakdown, By};
 use quartermaster_types::quantity::human;
 
 use super::super::missing_data;
-use super::super::period::late_reports_note;
+use super::super::period::provisional_note;
 use super::{Call, CoverageNotes, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
@@ -86,7 +86,7 @@ pub(super) fn add(
 
     let notes = &mut statement.notes;
     if !rows.is_empty() {
-        notes.extend(late_reports_note(state, query.period));
+        notes.extend(provisional_note(state, query.period));
     }
     let for_seats = "To split it by seat time, choose a seat type.";
     if query.cost.is_some() && rows.iter().all(|(_, cost)| cost.is_none()) {
