@@ -15,6 +15,7 @@ Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and 
 """
 
 import argparse
+import json
 import random
 import re
 import subprocess
@@ -27,7 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from testkit import ROOT
-from testkit.checks import Problem, expect, say, wait_until
+from testkit.checks import Problem, expect, expect_equal, say, wait_until
 from testkit.client import PASSWORD
 from testkit.cluster import LARGE_LICENSE, Cluster, Member
 from testkit.legacy import local, script
@@ -218,8 +219,20 @@ class Upgrade:
         if is_at_least(self.old, (0, 5)):
             self.catch_up(self.nodes[0], self.nodes[-1])
             self.catch_up(self.nodes[-1], self.nodes[0])
+        if is_at_least(self.old, (0, 9)):
+            self.check_versions()
         before_last()
         self.step(self.nodes[-1], self.new)
+
+    def check_versions(self) -> None:
+        """Checks that `status` of both builds has the version of every node, whichever build leads."""
+        expected = {node.name: version(node.binary) for node in self.nodes}
+        for leader in (self.nodes[0], self.nodes[-1]):
+            self.transfer(leader)
+            for binary in (self.old, self.new):
+                status = json.loads(run(binary, "status", "-o", "json", *self.login_flags).stdout)
+                found = {member["name"]: member["version"] for member in status["cluster"]["members"]}
+                expect_equal(found, expected, f"the status of {version(binary)} while {self.named(leader)} leads", show=True)
 
     def too_early(self) -> None:
         """Checks that finalizing fails while a node runs the old build, and that the error names that node."""
