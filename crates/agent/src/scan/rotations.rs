@@ -34,6 +34,7 @@ use crate::scan::archives::{Key, PendingArchive, Role};
 use crate::scan::contents::MIN_COMPARED_BYTES;
 use crate::scan::families::{Family, Logs, Member};
 use crate::scan::history::{CLOCK_MARGIN_MS, MAX_UNNOTICED_MS};
+use crate::scan::listings::{Depth, Listings};
 use crate::scan::lookup::is_repetitive;
 use crate::scan::names::{DatedName, Naming, Series, dated_log_path, has_archive_name, unpacked_path};
 use crate::scan::periods::archive_periods;
@@ -84,9 +85,11 @@ impl Burst {
         let present: BTreeSet<Key> = family.members.iter().map(Member::key).collect();
         for member in &family.members {
             // Rotation reuses names too, but it moves the old archive away, or replaces it with a known one.
-            let has_replaced = self.archives.get(&member.path).is_some_and(|old| !present.contains(old));
+            // The listing may have missed an old archive that was being renumbered, so that is searched for again.
+            let is_gone = |old: &Key| !present.contains(old) && !exists_beside(&member.path, *old);
+            let has_replaced = !known.contains(&member.key()) && self.archives.get(&member.path).is_some_and(is_gone);
             // The first archive may also have been overwritten in place.
-            if has_replaced && !known.contains(&member.key()) || member.key() == self.first {
+            if has_replaced || member.key() == self.first {
                 self.from_ms = self.from_ms.max(member.stamp.modified_ms());
             }
         }
@@ -626,6 +629,11 @@ fn previous_log<'a>(family: &Family, entries: &[(FileId, &'a FileEntry)]) -> Opt
         .or_else(|| dated.max_by_key(|(_, tracked)| tracked.path()));
     let (id, tracked) = *newest?;
     Some(PreviousLog { id, tracked })
+}
+
+/// Returns true if an archive is in the same directory as `path`, under any name.
+fn exists_beside(path: &Path, (id, created_ms): Key) -> bool {
+    Listings::default().find(path, id, Depth::SameDirectory).is_some_and(|(_, stamp)| stamp.created_ms() == created_ms)
 }
 
 /// Returns true if a file was written after a scan, or was made after it from content that may be as recent.

@@ -283,6 +283,26 @@ fn rotations_that_are_spread_over_several_scans_lose_nothing() {
 }
 
 #[test]
+fn an_archive_that_every_listing_misses_is_not_taken_for_rewritten() {
+    for at in 0.. {
+        let mut race = rotating(Style::CopyTruncate, "*.log", 2, 1);
+        if race.run_during_scans(std::iter::once(at).chain(std::iter::repeat(0))) > 1 {
+            break;
+        }
+
+        // The archive that this scan may have missed now takes the name of an older one, which keeps moving.
+        race.rotate(Style::CopyTruncate);
+        race.plan(&format!("{LOG}.4.gz"), Call::RenameTo(format!("{LOG}.6.gz")));
+        race.run_now();
+        for number in 6..60 {
+            race.plan(&format!("{LOG}.{number}.gz"), Call::RenameTo(format!("{LOG}.{}.gz", number + 1)));
+        }
+        race.run_during_scans(std::iter::repeat(1));
+        assert_eq!(race.error(), 0, "operation {at}");
+    }
+}
+
+#[test]
 fn a_log_that_is_filtered_into_its_archive_during_a_scan_counts_once() {
     let errors = errors_by_operation(|| {
         let mut race = rotating(Style::Log4j, "*.log", 0, 0);
