@@ -226,6 +226,14 @@ impl Tailer {
         let is_new_archive = |member: &&Member| {
             member.is_archive && (is_recent(member, since_ms) || member.stamp.created_ms() >= Some(since_ms))
         };
+        // An archive cannot begin a burst while it is still empty, so later scans look at it again.
+        let has_burst = self.bursts.contains_key(&family.log);
+        let may_have_been_empty = |member: &&Member| {
+            member.is_archive && !has_burst && !is_new_archive(member) && member.stamp.created_ms() >= Some(earliest_ms)
+        };
+        let new_archives = family.members.iter().filter(is_new_archive).take(MAX_SAMPLES);
+        let mut samples = family.members.iter().filter(may_have_been_empty).take(MAX_SAMPLES).chain(new_archives);
+
         let continues_log = |archive: &&Member| {
             let Some(head) = archive.head().filter(|head| !is_repetitive(head)) else { return false };
             let entries = logs.entries(&family.log).into_iter();
@@ -233,7 +241,7 @@ impl Tailer {
             recent.any(|(_, file)| file.mark.offset >= MIN_COMPARED_BYTES && file.mark.has_head(&head))
                 || family.live.is_none() && self.continued_log(scan, archive, logs, since_ms).is_some()
         };
-        if let Some(first) = family.members.iter().filter(is_new_archive).take(MAX_SAMPLES).find(continues_log) {
+        if let Some(first) = samples.find(continues_log) {
             let from_ms = first.stamp.modified_ms();
             let new = Burst { first: first.key(), from_ms, confirmed_ms: 0, archives: BTreeMap::new() };
             let burst = self.bursts.entry(family.log.clone()).or_insert(new);
