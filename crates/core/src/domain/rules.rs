@@ -248,11 +248,12 @@ predicates! {
         /// Agents are invited to report that their watches match no file. An older node would show that as lost data.
         tracks_unmatched_watches,
     }
-    // The versions above have been released, so new predicates belong here.
     RULES_14 {
         /// A slave that sends only duplicates falls silent, unless it has levels.
         needs_new_reports,
         /// A borrowed seat of a site-bound license cannot be returned, released or shortened before its proof ends.
         keeps_borrowed_seats,
     }
+    // The versions above have been released, so new predicates belong here.
+    RULES_15 {}
 }

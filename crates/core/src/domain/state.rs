@@ -47,8 +47,10 @@ pub const RULES_12: u32 = 12;
 pub const RULES_13: u32 = 13;
 /// The rules introduced in version 0.10.
 pub const RULES_14: u32 = 14;
+/// The rules introduced in version 0.11.
+pub const RULES_15: u32 = 15;
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: u32 = RULES_14;
+pub const NEWEST_RULES: u32 = RULES_15;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
