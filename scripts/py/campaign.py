@@ -101,7 +101,7 @@ def settle(cluster):
 
 
 def campaign(options, folder):
-    builder = local.Builder(folder, options.nodes, False, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone())
+    builder = local.Builder(folder, options.nodes, False, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone(), is_test=True)
     local.say(f"{options.nodes} nodes in {folder}")
     cluster = builder.up()
     try:
@@ -139,7 +139,7 @@ def campaign(options, folder):
 
 def besiege(options, folder):
     """Hostile clients only: what they are answered, and what they cost."""
-    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone())
+    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone(), is_test=True)
     cluster = builder.up()
     try:
         hostile.campaign(cluster, options.count or HOSTILE_REQUESTS, options.clients)
@@ -149,7 +149,7 @@ def besiege(options, folder):
 
 def race(options, folder):
     """Logins that race for seats while the leader is killed."""
-    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone())
+    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone(), is_test=True)
     cluster = builder.up()
     try:
         seats.campaign(builder, cluster, options.count or RACES, SEATS, options.logins, RACERS)

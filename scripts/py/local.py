@@ -23,6 +23,10 @@ QUOTA_BYTES = 10 << 40  # 10 TB a day, base 2
 PORTS = range(12000, 31000)
 START_SECONDS = 60
 STOP_SECONDS = 30
+# Gives every node the same number of request threads. crates/testkit/src/threads.rs reads it too.
+THREADS_VARIABLE = "QM_REQUEST_THREADS"
+# The product's default on four cores.
+SEVERAL_THREADS = 3
 
 
 class Problem(Exception):
@@ -64,6 +68,26 @@ def free_ports(count):
     finally:
         for one in held:
             one.close()
+
+
+def request_threads(name, is_test=True):
+    """Returns the request threads of the node with this name, or None for the product's default.
+
+    That default depends on the machine's cores, so a test has none if the name ends in an even digit, and three otherwise.
+    """
+    if forced := os.environ.get(THREADS_VARIABLE):
+        if not forced.isdecimal():
+            raise Problem(f"{THREADS_VARIABLE} is not a number: {forced}")
+        return int(forced)
+    if not is_test:
+        return None
+    return 0 if name.endswith(tuple("02468")) else SEVERAL_THREADS
+
+
+def thread_flags(name, is_test=True):
+    """Returns the flags of `serve` that set these request threads."""
+    threads = request_threads(name, is_test)
+    return [] if threads is None else ["--request-threads", str(threads)]
 
 
 def write_secret(path, text):
@@ -293,10 +317,11 @@ def save(folder, cluster):
 class Builder:
     """Makes a cluster from nothing."""
 
-    def __init__(self, folder, count, plain_http, binary, name="local", zone="UTC"):
+    def __init__(self, folder, count, plain_http, binary, name="local", zone="UTC", is_test=False):
         self.folder = Path(folder).resolve()
         self.count, self.plain, self.binary = count, plain_http, binary
         self.name, self.zone = name, zone
+        self.is_test = is_test
         self.operator = self.folder / "operator"
         self.ca_file = str(self.operator / "ca.pem")
         self.password_file = self.folder / "admin.password"
@@ -329,6 +354,7 @@ class Builder:
             command = [self.binary, "serve", "--data-dir", str(data), "--listen", f"127.0.0.1:{api}"]
             command += ["--peer-listen", f"127.0.0.1:{peer}", "--metrics-listen", f"127.0.0.1:{metrics}"]
             command += ["--plain-http"] if self.plain else []
+            command += thread_flags(data.name, self.is_test)
             command += self.more
             self.nodes.append(
                 {

@@ -108,7 +108,7 @@ def measure(kind: str, is_old: bool, options: argparse.Namespace) -> Usage:
         minutes = HEARTBEAT_MINUTES * math.ceil(minutes / HEARTBEAT_MINUTES)
     load = argparse.Namespace(scale=1, old_clients=False, minutes=minutes + (SETTLING_SECONDS + MARGIN_SECONDS) / 60)
 
-    with temp_dir() as home, start_cluster(home, options.size, binary=binary, tls=True) as cluster:
+    with temp_dir() as home, start_cluster(home, options.size, binary=binary, tls=True, is_benchmark=True) as cluster:
         with contextlib.ExitStack() as stack:
             site = Site(cluster, load, stack)
             empty = average_usage(site)

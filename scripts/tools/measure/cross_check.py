@@ -145,7 +145,7 @@ def main() -> None:
     if min(options.rounds, options.seconds) < 1:
         parser.error("--rounds and --seconds must be at least 1")
 
-    with temp_dir() as folder, start_cluster(folder, flags=["--plain-peers"]) as cluster:
+    with temp_dir() as folder, start_cluster(folder, flags=["--plain-peers"], is_benchmark=True) as cluster:
         cluster.install_licenses(LARGE_LICENSE)
         cluster.members[0].request("POST", "usage", json.loads(REPORT % (0, 0, 0)))
 

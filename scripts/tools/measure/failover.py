@@ -103,7 +103,7 @@ def main() -> None:
     # Variables such as ETCD_ELECTION_TIMEOUT would override etcd's defaults.
     clean_own_environment()
     rows = defaultdict(list)
-    with temp_dir() as folder, start_cluster(folder) as cluster, start_etcd(options.etcd) as etcd:
+    with temp_dir() as folder, start_cluster(folder, is_benchmark=True) as cluster, start_etcd(options.etcd) as etcd:
         cluster.install_licenses(LARGE_LICENSE)
         for number, (name, fault) in itertools.product(range(options.rounds), FAULTS.items()):
             ours = measure_ours(cluster, fault)

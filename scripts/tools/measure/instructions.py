@@ -59,7 +59,10 @@ def round_of(request: Callable[[], object], api: Any, folder: Path, requests: in
 def measure(binary: Path, rounds: int, requests: int) -> dict[str, float]:
     """Returns the number of instructions for one request of each kind."""
     say(f"counting {binary}")
-    with temp_dir() as folder, start_cluster(folder, 1, binary=binary, flags=["--request-timeout-ms", 60_000]) as cluster:
+    with (
+        temp_dir() as folder,
+        start_cluster(folder, 1, binary=binary, flags=["--request-timeout-ms", 60_000], is_benchmark=True) as cluster,
+    ):
         cluster.install_licenses(LARGE_LICENSE, {"label": "Seats", "seats": [{"type": "review", "count": 10}]})
         [node] = cluster.members
         node.stop()

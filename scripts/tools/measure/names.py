@@ -77,7 +77,7 @@ class NamedMember(FaultyMember):
         listen = [f"--listen={self.ip}:{cluster.api_port}", f"--peer-listen={self.ip}:{cluster.peer_port}"]
         files = ["--data-dir", self.data, "--prepared", cluster.home / "nodes" / f"{self.name}.node"]
         metrics = f"--metrics-listen={self.metrics.removeprefix('http://')}"
-        return [cluster.binary, "serve", *files, *listen, metrics]
+        return [cluster.binary, "serve", *files, *listen, metrics, *self.thread_flags()]
 
     def request(self, method: str, path: str, body: object = None) -> Response:
         # This process does not use the name servers.

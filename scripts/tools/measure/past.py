@@ -137,7 +137,7 @@ def main() -> None:
         parser.error("all numbers are at least 1, and 35 days are kept")
     with temp_dir() as home:
         clock = Clock(home / "clock", datetime.now(UTC).replace(hour=6) - timedelta(days=options.days + 1))
-        with start_cluster(home, 1, clock=clock) as cluster:
+        with start_cluster(home, 1, clock=clock, is_benchmark=True) as cluster:
             campaign(History(cluster, clock, options.slaves), options)
 
 

@@ -367,7 +367,7 @@ def prepared(site: Site) -> Case:
     run(site.mains.binary, "cluster", "prepare", *PREPARED_HOSTS, "--operator-dir", operator, "--out-dir", site.home, *ports)
     listen = {"--listen": api, "--peer-listen": peer, "--metrics-listen": metrics}
     serve = [
-        ["serve", "--data-dir", disk.path, "--prepared", site.home / f"{host}.node"]
+        ["serve", "--data-dir", disk.path, "--prepared", site.home / f"{host}.node", *local.thread_flags(host)]
         + [f"{flag}={host}:{port}" for flag, port in listen.items()]
         for host, disk in zip(PREPARED_HOSTS, disks, strict=True)
     ]

@@ -118,7 +118,7 @@ def fill(client: Client, slaves: int) -> None:
 
 @contextlib.contextmanager
 def start_site(binary: Path, slaves: int) -> Iterator[Site]:
-    with temp_dir() as folder, start_cluster(folder, 1, binary=binary) as cluster:
+    with temp_dir() as folder, start_cluster(folder, 1, binary=binary, is_benchmark=True) as cluster:
         fill(cluster.client(), slaves)
         yield Site(cluster.members[0], slaves)
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from testkit import ROOT
 from testkit.checks import Pending, expect, say, wait_until
+from testkit.legacy import local
 from testkit.process import system
 from testkit.tool import run_main
 
@@ -39,10 +40,9 @@ def wait_for_log(container: str, words: str) -> None:
 
 def single_node() -> None:
     """The manual's one line, also under a user that the image does not know."""
+    serve = ["serve", "--dev", *local.thread_flags("dev")]
     for user in ([], ["--user", "1000:0"]):
-        name = system(
-            "docker", "run", "--detach", *user, "--publish", "127.0.0.1:8089:8089", "quartermaster:local", "serve", "--dev"
-        )
+        name = system("docker", "run", "--detach", *user, "--publish", "127.0.0.1:8089:8089", "quartermaster:local", *serve)
         wait_for_log(name.strip(), "password")
         system("docker", "rm", "--force", "--volumes", name.strip())
     say("`docker run … serve --dev` gives a single node")

@@ -10,13 +10,14 @@ from pathlib import Path
 
 from testkit import ROOT
 from testkit.checks import wait_until
+from testkit.legacy import local
 from testkit.process import Daemon, host_environment, run, system
 from testkit.tool import temp_dir
 
 from packages import image
 from packages.debian import bare_debian, unpack_packages
 from packages.namespaces import rerun_isolated
-from packages.stack import STEP_SECONDS
+from packages.stack import NODES, STEP_SECONDS
 
 INSIDE = "QM_ENGINE_FOLDER"
 
@@ -53,7 +54,8 @@ def stand_ins(folder: Path) -> None:
     empty.mkdir()
     (empty / "Dockerfile").write_text("FROM scratch\nLABEL unused=true\n", encoding="utf-8")
     grafana = {"profiles": ["left-out"], "build": {"context": str(empty), "dockerfile": "Dockerfile"}}
-    (folder / "override.yml").write_text(json.dumps({"services": {"grafana": grafana}}), encoding="utf-8")
+    nodes = {node: {"environment": {"QUARTERMASTER_REQUEST_THREADS": str(local.request_threads(node))}} for node in NODES}
+    (folder / "override.yml").write_text(json.dumps({"services": {"grafana": grafana, **nodes}}), encoding="utf-8")
     os.environ["COMPOSE_FILE"] = f"{ROOT}/docker-compose.yml:{folder}/override.yml"
 
 

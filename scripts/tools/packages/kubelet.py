@@ -17,6 +17,7 @@ from typing import Any
 
 from testkit import ROOT
 from testkit.checks import Problem
+from testkit.legacy import local
 from testkit.process import system
 from testkit.web import NoResponse, request
 
@@ -116,6 +117,8 @@ class Pod:
         if not root.exists():
             shutil.copytree(self.kubelet.images[container["image"]], root, symlinks=True, copy_function=os.link)
         variables = {**self.kubelet.image_variables, "KUBERNETES_SERVICE_HOST": HOST, "KUBERNETES_SERVICE_PORT": str(PORT)}
+        if self.is_node:
+            variables["QUARTERMASTER_REQUEST_THREADS"] = str(local.request_threads(self.name))
         for one in container.get("env", []):
             variables[one["name"]] = self.field(one["valueFrom"]) if "valueFrom" in one else one.get("value", "")
         arguments = [re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], word) for word in container["args"]]

@@ -4,6 +4,7 @@ import shutil
 from pathlib import Path
 
 from testkit.checks import Pending, Problem, wait_until
+from testkit.legacy import local
 from testkit.process import Daemon, run, system
 
 from packages.stack import STEP_SECONDS
@@ -35,6 +36,13 @@ class Machine:
         system("cp", "-a", bare, root)
         hosts = "".join(f"{address(other)} {other}.example\n" for other in NAMES)
         (root / "etc/hosts").write_text(f"127.0.0.1 localhost\n{hosts}", encoding="utf-8")
+
+        # With a drop-in, the unit and the configuration file stay as the package has installed them.
+        drop_in = root / "etc/systemd/system/quartermaster.service.d/threads.conf"
+        drop_in.parent.mkdir(parents=True)
+        threads = local.request_threads(name)
+        drop_in.write_text(f"[Service]\nEnvironment=QUARTERMASTER_REQUEST_THREADS={threads}\n", encoding="utf-8")
+
         flags = f"--boot --register=no --keep-unit --console=pipe --resolv-conf=off --link-journal=no --machine={name}"
         command = ["systemd-nspawn", *flags.split(), f"--network-namespace-path=/run/netns/{name}", f"--directory={root}"]
         self.nspawn = Daemon(*command, log=root.with_suffix(".log"))

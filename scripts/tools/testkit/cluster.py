@@ -30,6 +30,7 @@ class Member(Node):
         data = cluster.home / self.name
         ca = cluster.ca if cluster.uses_tls else None
         super().__init__(cluster.binary, data, data.with_suffix(".log"), cluster.clock, cluster.flags, ca)
+        self.is_benchmark = cluster.is_benchmark
 
     def setup_flags(self) -> list[object]:
         """Returns the flags that describe this node to `cluster init`, `cluster join` and `cluster restore`."""
@@ -68,6 +69,7 @@ class Cluster(Generic[M]):
         flags: Iterable[object] = (),
         clock: Clock | None = None,
         uses_tls: bool = False,
+        is_benchmark: bool = False,
     ) -> None:
         self.member_type = member_type
         self.binary = binary
@@ -75,6 +77,7 @@ class Cluster(Generic[M]):
         self.flags = tuple(flags)
         self.clock = clock
         self.uses_tls = uses_tls
+        self.is_benchmark = is_benchmark
 
         self.name = "test"
         self.zone = "UTC" if clock else NOON_ZONE
@@ -226,11 +229,13 @@ def start_cluster(
     flags: Iterable[object] = (),
     clock: Clock | None = None,
     tls: bool = False,
+    is_benchmark: bool = False,
 ) -> Iterator[Cluster[Member]]:
     """Runs a cluster of `size` voters in the directory `home`. `flags` are passed to `serve`.
 
-    A cluster with a fake clock uses UTC. Any other uses a time zone in which it is about noon.
+    A cluster with a fake clock uses UTC. Any other uses a time zone in which it is about noon. The nodes mix their
+    request threads, except that a benchmark keeps the product's default.
     """
-    with contextlib.closing(Cluster(Member, binary or current_binary(), home, flags, clock, tls)) as cluster:
+    with contextlib.closing(Cluster(Member, binary or current_binary(), home, flags, clock, tls, is_benchmark)) as cluster:
         cluster.form(size)
         yield cluster

@@ -1,6 +1,7 @@
 """A real node on loopback, and the binary that it runs."""
 
 import os
+import re
 import ssl
 from collections.abc import Iterable
 from pathlib import Path
@@ -34,6 +35,16 @@ def is_first_release(binary: Path) -> bool:
     return version(binary) == "0.1.0"
 
 
+def names_request_threads(flags: Iterable[object]) -> bool:
+    """Returns true if these flags of `serve`, or the configuration file among them, set the request threads."""
+    words = [word for flag in flags for word in str(flag).split("=", 1)]
+    if "--config" in words:
+        file = Path(words[words.index("--config") + 1])
+        if file.is_file() and re.search(rb"^request_threads\b", file.read_bytes(), re.MULTILINE):
+            return True
+    return "--request-threads" in words
+
+
 class Node:
     """Serves an existing data directory on free ports. The API uses TLS if `ca` is given, and plain HTTP otherwise."""
 
@@ -49,6 +60,8 @@ class Node:
         # A command that the node runs under, such as `env` or `valgrind` with their arguments.
         self.wrapper: list[object] = []
         self.daemon: Daemon | None = None
+        # A benchmark keeps the product's default for the request threads, unless a value is forced.
+        self.is_benchmark = False
 
         self.listen_on("127.0.0.1", local.free_ports(3))
 
@@ -66,12 +79,18 @@ class Node:
     def ca_flags(self) -> list[object]:
         return ["--ca", self.ca] if self.ca else []
 
+    def thread_flags(self) -> list[object]:
+        # Our flag would take precedence over a file, such as the configuration of a release.
+        if names_request_threads(self.flags):
+            return []
+        return [*local.thread_flags(self.data.name, is_test=not self.is_benchmark)]
+
     def command_line(self) -> list[object]:
         ports = {"--listen": self.api_port, "--peer-listen": self.peer_port, "--metrics-listen": self.metrics_port}
         listen = [f"{flag}={self.ip}:{port}" for flag, port in ports.items()]
         if not self.ca:
             listen.append("--plain-http")
-        return [*self.wrapper, self.binary, "serve", "--data-dir", self.data, *listen, *self.flags]
+        return [*self.wrapper, self.binary, "serve", "--data-dir", self.data, *listen, *self.thread_flags(), *self.flags]
 
     def spawn(self) -> None:
         """Starts the node without waiting for it."""

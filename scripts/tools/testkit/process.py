@@ -12,9 +12,10 @@ from pathlib import Path
 from testkit import ROOT
 from testkit.checks import TIMEOUT_SECONDS, Problem
 from testkit.clock import Clock
+from testkit.legacy import local
 
 STOP_SECONDS = 20.0
-INHERITED_VARIABLES = ("PATH", "TMPDIR")
+INHERITED_VARIABLES = ("PATH", "TMPDIR", local.THREADS_VARIABLE)
 # These share the prefix of the product's settings, but only the scripts read them.
 SCRIPT_VARIABLES = ("QUARTERMASTER_BIN", "QUARTERMASTER_CACHE", "QUARTERMASTER_REVISION")
 
