@@ -11,8 +11,9 @@ from measure import balancer
 from testkit import ROOT
 from testkit.checks import expect, expect_equal, wait_until
 from testkit.cluster import start_cluster
+from testkit.haproxy import start_haproxy
 from testkit.legacy import local
-from testkit.process import Daemon, run
+from testkit.process import run
 from testkit.web import NoResponse, Response, free_address, mock_server, request
 
 from library.customer import HOUR, PUBLIC_KEY, Customer, Program, sign, suspended
@@ -83,12 +84,7 @@ def test_programs_queue_and_renew_through_haproxy(customer: Customer) -> None:
     customer.license()
     [port] = local.free_ports(1)
     url = f"https://127.0.0.1:{port}"
-    configuration = balancer.configuration(customer.home, port, customer.cluster)
-    # An address that is left over from the sample could belong to somebody's machine.
-    backends = re.findall(r"^ *server \S+ (?:ipv4@)?(\S+)", configuration.read_text(encoding="utf-8"), re.MULTILINE)
-    expect_equal(backends, [node.api.removeprefix("https://") for node in customer.cluster.members], "HAProxy's servers")
-
-    customer.enter_context(Daemon("haproxy", "-db", "-f", configuration, log=customer.home / "haproxy.log"))
+    customer.enter_context(start_haproxy(balancer.configuration(customer.home, port, customer.cluster)))
     tls = customer.node.tls()
     wait_until("HAProxy is ready", lambda: request(url, "GET", "/readyz", tls=tls).status == 200, ignore=(NoResponse,))
 
@@ -107,7 +103,7 @@ def test_the_example_runs_with_a_dev_node_and_stops_at_a_loss(customer: Customer
     home = customer.home
     address = free_address()
     listen = ["--listen", address, "--peer-listen", free_address(), "--metrics-listen", free_address()]
-    node = customer.enter_context(Program(binary, "serve", "--dev", *listen, log=home / "dev.log"))
+    node = customer.enter_context(Program(binary, "serve", "--dev", *listen, *local.thread_flags("dev"), log=home / "dev.log"))
     local.write_secret(home / "password", re.findall(r", password (\w+)", node.wait_for("sign more licenses").output())[0])
     variables = {"QUARTERMASTER_ADDR": f"http://{address}", "QUARTERMASTER_TOKEN_FILE": home / "dev.token"}
     login = ["--addr", f"http://{address}", "--user", "admin", "--password-file", home / "password", "--timeout", "1m"]

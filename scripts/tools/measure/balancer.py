@@ -27,6 +27,7 @@ from packages.namespaces import rerun_isolated
 from testkit import ROOT
 from testkit.checks import Problem, expect, expect_equal, say, wait_until
 from testkit.cluster import Cluster
+from testkit.haproxy import start_haproxy
 from testkit.node import current_binary
 from testkit.process import Daemon, run
 from testkit.tool import run_main, temp_dir
@@ -74,6 +75,11 @@ def on_loopback(text: str, port: int, urls: list[str]) -> str:
     return text.replace("bind :8089", f"bind 127.0.0.1:{port}")
 
 
+def in_namespaces(text: str) -> str:
+    """Replaces the addresses of the sample's servers with those of the machines."""
+    return text.replace(SAMPLE_IP_PREFIX, f"{SUBNET}.")
+
+
 def configuration(folder: Path, port: int, cluster: Cluster[Any]) -> Path:
     """Saves the sample for a cluster on loopback. The balancer borrows a node's certificate."""
     text = on_loopback(SAMPLE.read_text(encoding="utf-8"), port, [node.api for node in cluster.members])
@@ -102,8 +108,9 @@ class Site:
     def haproxy(self, text: str, certificate_days: int = 30) -> Iterator[None]:
         home = self.cluster.home
         certificate = self.company.issue(BALANCER_NAME, certificate_days)
-        file = write_configuration(home, self.cluster, text.replace(SAMPLE_IP_PREFIX, f"{SUBNET}."), certificate)
-        with Daemon(*self.haproxy_command, "-db", "-f", file, log=home / "haproxy.log") as daemon:
+        file = write_configuration(home, self.cluster, in_namespaces(text), certificate)
+        own_hosts = [host for machine in self.cluster.members for host in (machine.ip, machine.host)]
+        with start_haproxy(file, own_hosts, self.haproxy_command) as daemon:
 
             def response() -> Response:
                 daemon.expect_running()

@@ -16,6 +16,7 @@ from typing import Any
 from testkit.checks import expect, expect_equal, say, wait_until
 from testkit.client import PASSWORD
 from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
+from testkit.haproxy import start_haproxy
 from testkit.legacy import local
 from testkit.node import current_binary
 from testkit.process import Daemon, run
@@ -151,8 +152,7 @@ def nat(site: Site) -> None:
 def haproxy(site: Site) -> None:
     """5,000 jobs behind packaging/haproxy.cfg, through a killed leader"""
     [port] = local.free_ports(1)
-    home = site.cluster.home
-    site.stack.enter_context(Daemon("haproxy", "-db", "-f", configuration(home, port, site.cluster), log=home / "haproxy.log"))
+    site.stack.enter_context(start_haproxy(configuration(site.cluster.home, port, site.cluster)))
     site.addresses = f"https://127.0.0.1:{port}"
     wait_until("HAProxy responds", lambda: run(current_binary(), "status", *site.login("token"), check=False).stdout)
     nat(site)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from testkit import ROOT
-from testkit.checks import wait_until
+from testkit.checks import expect, wait_until
 from testkit.clock import Clock
 from testkit.cluster import Cluster
 from testkit.legacy import local
@@ -71,7 +71,9 @@ class Pipeline:
     def localize(self, text: str) -> str:
         values = list(self.local_values.values())
         pattern = "|".join(f"({old})" for old in self.local_values)
-        return re.sub(pattern, lambda found: str(values[(found.lastindex or 0) - 1]), text)
+        text = re.sub(pattern, lambda found: str(values[(found.lastindex or 0) - 1]), text)
+        expect(".example" not in text, f"no address of the recipe {self.recipe} is left")
+        return text
 
     def agent_command(self) -> list[object]:
         return [current_binary(), "agent", "--config", self.home / "agent.toml", "--host", self.name]

@@ -6,6 +6,7 @@ web       `request` and `mock_server`
 clock     fake clocks and time zones
 node      a single `quartermaster serve`
 cluster   `start_cluster`
+haproxy   `start_haproxy`, which accepts only the test's own backends
 client    a client that collects unexpected responses instead of stopping at the first
 tool      `run_main` and `temp_dir`, for a tool's entry point
 legacy    access to the untyped modules in scripts/py
