@@ -41,7 +41,7 @@ SAMPLE = ROOT / "packaging/haproxy.cfg"
 CLIENT_IP = "127.0.0.1"
 URL = f"https://{BALANCER_NAME}:8089"
 # The sample's addresses are this prefix followed by the node's number.
-SAMPLE_IP_PREFIX = "10.0.0.1"
+SAMPLE_IP_PREFIX = "192.0.2.1"
 # Makes any HAProxy send the request's host as the TLS server name, which is the default since 3.3.
 AUTOMATIC_SNI = "default-server sni req.hdr(host),field(1,:)"
 # A fault outlasts the requests' timeout and the jobs' lease, so that its end rescues neither.
