@@ -5,4 +5,5 @@ customer   a cluster with a vendor's license, and the programs that run against 
 holder     the program that most tests run
 rules      the life of a seat
 transport  addresses, TLS, proxies and failing nodes
+releases   the programs that were written against earlier releases
 """

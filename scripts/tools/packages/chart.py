@@ -24,6 +24,7 @@ RELEASES = {
     "0.7": "824fac44",
     "0.8": "27685f1c",
     "0.9": "d838608e",
+    "0.10": "aaae69d2",
 }
 """The commit of each release that has a chart."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")

@@ -15,6 +15,8 @@ from released.user_files import Expect
 
 SEAT_TYPE = "portable"
 BORROW_PROOF = f"{user_files.FOLDER}/portable.proof"
+RETURNED_TYPE = "returned"
+RETURNED_PROOF = f"{user_files.FOLDER}/returned.proof"
 
 
 def install(client: Client, seat_type: str) -> None:
@@ -97,3 +99,24 @@ def check(expect: Expect, client: Client) -> None:
     program = ["--issuer", client.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", SEAT_TYPE]
     verified = json.loads(user_files.command(client, "seat", "verify", proof, *program, "--client", "travelling", "-o", "json"))
     expect("a new proof of the release's borrowed seat", "valid", verified["verdict"])
+
+
+def make_returned(client: Client) -> None:
+    """Saves the file of a borrowed seat, which has both kinds of proof since 0.10, and then returns the seat."""
+    install(client, RETURNED_TYPE)
+    client.command(0, "seat", "take", RETURNED_TYPE, "--client", "came-back")
+    client.command(0, "seat", "borrow", "came-back", "--for", "5d", "--out", client.home / RETURNED_PROOF)
+    client.command(0, "seat", "return", "came-back")
+
+
+def check_returned(expect: Expect, client: Client) -> None:
+    seats = client.call(200, "GET", f"/api/v1/seats/{RETURNED_TYPE}")
+    expect("the borrowed and the available seats after a return", (1, 5), (seats["borrowed"], seats["available"]))
+    for session in sessions(client, RETURNED_TYPE):
+        client.call(409, "POST", f"/api/v1/sessions/{session['seat']}/release", {"even_borrowed": True})
+
+    proof = client.home / RETURNED_PROOF
+    client.offline(0, "seat", "verify", proof, "--ca", client.home / "operator" / "ca.pem")
+    program = ["--issuer", client.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", RETURNED_TYPE]
+    verified = json.loads(user_files.command(client, "seat", "verify", proof, *program, "--client", "came-back", "-o", "json"))
+    expect("the release's file of a borrowed seat, as a vendor's program verifies it", "valid", verified["verdict"])

@@ -28,6 +28,7 @@ from released import (
     rules_11,
     rules_12,
     rules_13,
+    rules_14,
     surface,
     user_files,
 )
@@ -152,6 +153,8 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 rules_13.check(verdict.expect, client)
             if release >= (0, 8):
                 rules_12.check(verdict.expect, client)
+            if release >= (0, 10):
+                rules_14.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:

@@ -27,6 +27,7 @@ from released import (
     rules_11,
     rules_12,
     rules_13,
+    rules_14,
     user_files,
 )
 
@@ -162,6 +163,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
     has_rules_11 = is_at_least(node.binary, (0, 7))
     has_rules_12 = is_at_least(node.binary, (0, 8))
     has_rules_13 = is_at_least(node.binary, (0, 9))
+    has_rules_14 = is_at_least(node.binary, (0, 10))
     agent = None
     try:
         node.start()
@@ -192,6 +194,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
                 rules_12.live(client, number)
             if has_rules_13:
                 rules_13.live(client, number)
+            if has_rules_14:
+                rules_14.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
 
@@ -201,6 +205,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
 
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
         requests = rules_13.finish(client) if has_rules_13 else []
+        requests += rules_14.finish(client) if has_rules_14 else []
         requests += rules_12.finish(client) if has_rules_12 else []
         requests += rules_11.finish(client) if has_rules_11 else []
         requests += rules_10.finish(client) if has_rules_10 else []

@@ -13,6 +13,7 @@ from released import (
     rules_9,
     rules_12,
     rules_13,
+    rules_14,
     shared_queue,
     short_leases,
     surveys,
@@ -93,6 +94,8 @@ class Workload:
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 13:
             rules_13.replace_renewal(client, f"renewal-{self.rounds}")
             borrowed_seats.try_to_end_early(client, f"portable-{self.rounds}")
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 14:
+            rules_14.repeat_reports(client, f"repeating-bytes-{self.rounds}", f"repeating-levels-{self.rounds}")
         client.check()
 
         for node in self.cluster.members:
