@@ -11,6 +11,7 @@ use libfuzzer_sys::fuzz_target;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_fuzz::{TRUSTED, requests, seed};
 
 #[path = "../../tests/in_memory/api/fixture.rs"]
@@ -30,7 +31,7 @@ thread_local! {
 }
 
 fn fresh() -> fixture::Cluster {
-    let cluster = fixture::Cluster::new();
+    let cluster = fixture::Cluster::under(FIRST_RULES);
     cluster.begin();
     let admin = || Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
     let token = UserCommand::CreateToken {

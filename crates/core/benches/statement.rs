@@ -11,7 +11,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};
-use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::projection::accounting::demand;
 use quartermaster_core::projection::accounting::statement::{self, Period, split};
@@ -29,7 +29,7 @@ fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
 
 /// Applies events directly, because reporting 3.65 million times would take much longer than what is measured.
 fn with_pools() -> State {
-    let mut world = World::licensed(QUOTA_BYTES * MAX_POOLS as u64);
+    let mut world = World::licensed_under(FIRST_RULES, QUOTA_BYTES * MAX_POOLS as u64);
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
     let mut state = world.ledger.state;
     while state.pools.names.len() < MAX_POOLS {

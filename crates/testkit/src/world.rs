@@ -19,6 +19,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::batch::{encode_batch, open_batch};
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment, NEVER, Stamp};
 use smallvec::smallvec;
@@ -70,18 +71,33 @@ impl World {
         }
     }
 
-    /// Returns a world with the administrator `admin` and one trusted key.
+    /// Returns a world under the newest rules, with the administrator `admin` and one trusted key.
     #[expect(clippy::new_without_default, reason = "it could be taken for `empty`")]
     pub fn new() -> World {
+        World::under(NEWEST_RULES)
+    }
+
+    /// Like [`World::new`], for a test whose subject is a certain rules version.
+    pub fn under(rules: u32) -> World {
         let mut world = World::empty();
         world.run(system(), init());
+        if rules != FIRST_RULES {
+            world.run(system(), Command::UpgradeRules { rules });
+        }
+        assert_eq!(world.ledger.state.rules, rules);
+
         world.run(world.admin(), Command::TrustKey(issuer()));
         world
     }
 
-    /// Returns a world whose stack `enterprise` has this daily quota.
+    /// Returns a world under the newest rules, whose stack `enterprise` has this daily quota.
     pub fn licensed(bytes: u64) -> World {
-        let mut world = World::new();
+        World::licensed_under(NEWEST_RULES, bytes)
+    }
+
+    /// Like [`World::licensed`], for a test whose subject is a certain rules version.
+    pub fn licensed_under(rules: u32, bytes: u64) -> World {
+        let mut world = World::under(rules);
         let outcome = world
             .run(world.admin(), Command::InstallLicense { license: Box::new(license("main", bytes)), replaced: None });
         assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");

@@ -1,6 +1,7 @@
 //! `ETag`, `If-Match` and `If-None-Match`.
 
 use hyper::HeaderMap;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 
@@ -91,7 +92,7 @@ async fn if_none_match_creates_but_never_replaces() {
 
 #[tokio::test]
 async fn before_the_upgrade_there_is_no_version() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.pool("web", 10, "a").await;
     assert_eq!((etag(&estate, "pools/web").await, estate.get("pools/web").await.get("etag")), (None, None));
     let refusal = ask(&estate, "PATCH pools/web", ("if-match", "*"), &json!({"quota": 5})).await.2;

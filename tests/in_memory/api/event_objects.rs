@@ -4,6 +4,7 @@ use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::slave::Report;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
@@ -46,7 +47,7 @@ async fn the_explanation_of_a_trust_change_shows_the_user() {
 
 #[tokio::test]
 async fn a_search_for_a_transient_slave_finds_its_expiry() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.run(Command::UpgradeRules { rules: 11 });
     let transient = Report { epoch: "qm-transient:e".into(), ..report("web@a", 1, 5) };
     estate.run(Command::ReportUsage { reports: vec![transient].into() });

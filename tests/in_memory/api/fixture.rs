@@ -15,7 +15,7 @@ use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
 use quartermaster_replica::Replica;
 use quartermaster_replica::in_memory::InMemory;
@@ -53,7 +53,13 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    /// Returns a cluster under the newest rules.
     pub(crate) fn new() -> Cluster {
+        Cluster::under(NEWEST_RULES)
+    }
+
+    /// Like [`Cluster::new`], for a test whose subject is a certain rules version.
+    pub(crate) fn under(rules: u32) -> Cluster {
         let in_memory = Arc::new(InMemory::new(stamp(BEGIN)));
         let init = InitCluster {
             cluster_id: "0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10".into(),
@@ -64,14 +70,19 @@ impl Cluster {
             password: HASH.into(),
         };
         let actor = Actor { user: "system".into(), credential: Credential::System };
-        in_memory.submit(actor, None, Command::InitCluster(init));
+        in_memory.submit(actor.clone(), None, Command::InitCluster(init));
+        if rules != FIRST_RULES {
+            in_memory.submit(actor, None, Command::UpgradeRules { rules });
+        }
+        assert_eq!(in_memory.view().state.rules, rules);
+
         let context = Arc::new(Context::new(Replica::InMemory(in_memory.clone()), Limits::default()));
         Cluster { in_memory, context }
     }
 
     /// A cluster whose node has a license folder.
     pub(super) fn with_license_folder(folder: PathBuf) -> Cluster {
-        let Cluster { in_memory, .. } = Cluster::new();
+        let Cluster { in_memory, .. } = Cluster::under(FIRST_RULES);
         let context =
             Context::new(Replica::InMemory(in_memory.clone()), Limits::default()).with_license_folder(Some(folder));
         Cluster { in_memory, context: Arc::new(context) }

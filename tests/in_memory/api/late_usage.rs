@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, RULES_10};
 use serde_json::{Value, json};
 
 use super::adjustments::adjust;
@@ -23,7 +23,7 @@ async fn after_holiday() -> Estate {
 }
 
 async fn after_holiday_under(rules: u32) -> Estate {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.run(Command::UpgradeRules { rules });
     estate.pool("web", 100, "web@*").await;
     estate.ask(200, "POST usage", report(1, START, 10)).await;
@@ -186,7 +186,7 @@ async fn late_usage_goes_to_its_local_day_and_to_the_pool_of_that_day() {
 
 #[tokio::test]
 async fn older_rules_neither_offer_nor_accept_late_usage() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     assert_eq!(estate.ask(200, "POST headroom", json!({"slaves": []})).await["late_usage"], Value::Null);
     estate.ask(409, "POST usage/late", json!({"reports": [{"report": report(1, START, 5)}]})).await;
 }

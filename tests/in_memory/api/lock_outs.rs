@@ -7,7 +7,7 @@ use hyper::HeaderMap;
 use quartermaster_api::{Context, Limits};
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_replica::Replica;
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
 const OTHER_PASSWORD: &str = "a quite different password";
 
 fn upgraded() -> Cluster {
-    let cluster = Cluster::new();
+    let cluster = Cluster::under(FIRST_RULES);
     let actor = Actor { user: "system".into(), credential: Credential::System };
     cluster.in_memory.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
     cluster
@@ -102,7 +102,7 @@ async fn a_new_password_or_account_ends_a_lock_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unlocking_requires_manage_users_and_newer_rules() {
-    let cluster = Cluster::new();
+    let cluster = Cluster::under(FIRST_RULES);
     create(&cluster, "ann").await;
     let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users/ann/unlock", "").await;
     assert!(status == 409 && text.contains("requires an upgrade of every node"), "{status} {text}");
@@ -124,7 +124,7 @@ async fn ipv4_mapped_addresses_are_normalized_after_the_upgrade() {
         let state = cluster.in_memory.view().state.clone();
         state.accounts.locks.of_user(&"ann".into(), state.now).map(|lock| lock.address).collect::<Vec<_>>()
     };
-    for (cluster, address) in [(Cluster::new(), "::ffff:192.0.2.7"), (upgraded(), "192.0.2.7")] {
+    for (cluster, address) in [(Cluster::under(FIRST_RULES), "::ffff:192.0.2.7"), (upgraded(), "192.0.2.7")] {
         let body = json!({"username": "ann", "password": "not this one"}).to_string();
         for _ in 0..5 {
             cluster.ask_from(long, "POST", "/api/v1/login", (HeaderMap::new(), &body)).await;

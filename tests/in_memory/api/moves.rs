@@ -1,5 +1,6 @@
 //! Tests for moving slaves between pools, and for their default labels.
 
+use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::json;
 
 use super::estate::{Estate, REST, lines};
@@ -29,7 +30,7 @@ async fn slaves_leave_their_pools_and_join_another_in_one_record() {
 
 #[tokio::test]
 async fn a_move_waits_for_the_upgrade() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.pool("one", 10, "a").await;
     let refusal = estate.ask(409, "POST pools/one/slaves", json!({"slaves": ["a"]})).await;
     assert!(refusal["error"]["message"].as_str().unwrap().contains("cluster upgrade"), "{refusal}");
@@ -37,7 +38,7 @@ async fn a_move_waits_for_the_upgrade() {
 
 #[tokio::test]
 async fn a_new_slave_with_a_uuid_is_labeled_with_its_host() {
-    for (estate, label) in [(Estate::new(), "web-1"), (Estate::of_first_release(), GUID)] {
+    for (estate, label) in [(Estate::new(), "web-1"), (Estate::under(FIRST_RULES), GUID)] {
         for (slave, host) in [(GUID, "web-1"), (GUID, "web-2"), ("named", "web-3")] {
             estate.report_rows(slave, json!([{"bytes": 1, "host": host}])).await;
         }

@@ -1,13 +1,14 @@
 //! Tests for slave patterns in pools and in the bindings of users.
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, REST, lines};
 
 /// Returns a cluster under the rules of version 0.3.
 fn before_patterns() -> Estate {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.run(Command::UpgradeRules { rules: 7 });
     estate
 }

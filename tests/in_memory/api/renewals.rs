@@ -1,5 +1,6 @@
 //! Renewals and exceeded limits, as the manual describes them: messages, forecast, previews, replays and borrowing.
 
+use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};
@@ -130,7 +131,7 @@ async fn borrowing_reaches_across_a_renewal_that_has_a_seat() {
         (Estate::new(), 2, ON_TIME[0], [whole, whole, whole]),
         (Estate::new(), 1, ON_TIME[1], [whole, cut, whole]),
         (Estate::new(), 2, "2026-11-26T00:00:01Z", [cut; 3]),
-        (Estate::of_first_release(), 2, ON_TIME[0], ["2026-11-25T23:59:59.000Z true"; 3]),
+        (Estate::under(FIRST_RULES), 2, ON_TIME[0], ["2026-11-25T23:59:59.000Z true"; 3]),
     ] {
         old(&estate).await;
         post(&estate, "licenses", &renewal("100GB", seats, starts)).await;

@@ -3,6 +3,7 @@
 
 use quartermaster_core::domain::accounting::Accounting;
 use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
@@ -149,7 +150,7 @@ async fn the_renewal_view_shows_how_many_seats_were_needed() {
 
 #[tokio::test]
 async fn seat_time_is_measured_from_the_upgrade_on() {
-    let estate = with_seats(Estate::of_first_release()).await;
+    let estate = with_seats(Estate::under(FIRST_RULES)).await;
     take(&estate).await;
     estate.at(MIDNIGHT + 20 * HOUR);
     let before = estate.get("statement?from=2026-11-22").await;

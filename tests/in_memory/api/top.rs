@@ -1,5 +1,6 @@
 //! Tests for the top users of a pool.
 
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::projection::usage::pool_usage::MAX_CLOSED_DAYS;
 use serde_json::{Value, json};
 
@@ -74,7 +75,7 @@ async fn a_closed_day_keeps_a_hundred_names_and_the_sum_of_the_rest_for_five_wee
 
 #[tokio::test]
 async fn usage_within_a_pool_is_counted_from_the_upgrade_on() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.pool("web", 500, "a").await;
     report(&estate, "a", "access", 7).await;
     estate.ask(409, "GET usage/top?pool=web", json!({})).await;

@@ -16,6 +16,7 @@ use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::FORMATS;
 use quartermaster_core::signing::claims::ClaimsFile;
@@ -46,7 +47,7 @@ fn every_transcript_still_reads_the_same() {
 
 async fn check(file: &Path) {
     let expected = std::fs::read_to_string(file).expect("is text");
-    let mut player = Player { cluster: Cluster::new(), token: String::new(), functions: Vec::new() };
+    let mut player = Player { cluster: Cluster::under(FIRST_RULES), token: String::new(), functions: Vec::new() };
     if file.parent().is_some_and(|folder| folder.ends_with("elastic")) {
         player.cluster.begin();
     }

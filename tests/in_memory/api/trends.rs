@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::pool::pools;
 use quartermaster_core::projection::status::forecast::MAX_ITEMS_PER_KIND;
@@ -25,7 +26,7 @@ async fn forecast(estate: &Estate) -> Vec<String> {
 
 #[tokio::test]
 async fn hourly_usage_starts_with_the_upgrade_and_survives_a_wrong_clock() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     estate.report("a", 1).await;
     assert!(hours(&estate).await.is_empty());
     estate.cluster.upgrade();
@@ -40,7 +41,7 @@ async fn hourly_usage_starts_with_the_upgrade_and_survives_a_wrong_clock() {
 
 #[tokio::test]
 async fn an_hour_in_which_the_day_ends_has_the_bytes_of_both_days() {
-    let estate = Estate::of_first_release();
+    let estate = Estate::under(FIRST_RULES);
     let mut evening = stamp(BEGIN);
     evening.calendar.ends = Moment(BEGIN + HOUR / 2);
     estate.cluster.in_memory.set_time(evening);
@@ -129,7 +130,7 @@ async fn quotas_run_out_at_the_pace_of_the_last_hours() {
     assert_eq!(estate.get("forecast?at=2026-11-22T11:30").await, then);
     assert_eq!(forecast(&estate).await.len(), 1, "nothing was reported lately");
 
-    let old = Estate::of_first_release();
+    let old = Estate::under(FIRST_RULES);
     old.report("a", 500).await;
     assert_eq!(forecast(&old).await[0], "stack enterprise 2026-11-22T20:00:00.000Z", "the pace since midnight");
 }

@@ -3,6 +3,7 @@
 use hyper::HeaderMap;
 use hyper::header::USER_AGENT;
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -22,14 +23,14 @@ fn headers(reason: &'static str) -> HeaderMap {
 }
 
 fn upgraded() -> Cluster {
-    let cluster = Cluster::new();
+    let cluster = Cluster::under(FIRST_RULES);
     cluster.upgrade();
     cluster
 }
 
 #[tokio::test]
 async fn a_reason_is_refused_until_every_node_can_record_it() {
-    let cluster = Cluster::new();
+    let cluster = Cluster::under(FIRST_RULES);
     let (response, text) =
         cluster.ask("PATCH", "/api/v1/settings", headers("order 4711"), "{\"retention_days\":40}").await;
     assert_eq!(response.status, 409, "{text}");
@@ -73,7 +74,7 @@ async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
     ] {
         let claims = ClaimsFile::parse(&claims.to_string()).expect("claims");
         let document = sign(Format::Native, &key, claims, Moment(BEGIN)).expect("signed");
-        for (cluster, status) in [(Cluster::new(), 409), (upgraded(), afterwards)] {
+        for (cluster, status) in [(Cluster::under(FIRST_RULES), 409), (upgraded(), afterwards)] {
             cluster
                 .ask(
                     "POST",
@@ -99,7 +100,9 @@ async fn a_reason_is_one_short_line() {
 
 #[tokio::test]
 async fn a_login_without_a_type_takes_the_first_one_with_a_free_seat() {
-    for (cluster, wanted) in [(Cluster::new(), ["desktop", "", ""]), (upgraded(), ["desktop", "review", ""])] {
+    for (cluster, wanted) in
+        [(Cluster::under(FIRST_RULES), ["desktop", "", ""]), (upgraded(), ["desktop", "review", ""])]
+    {
         let key = json!({"public_key": public_key(), "label": "issuer"}).to_string();
         let user = json!({"name": "ann", "password": PASSWORD, "roles": ["seat_holder"]}).to_string();
         let (desktop, review) = (license("seats desktop 1 0"), license("seats review 1 0"));

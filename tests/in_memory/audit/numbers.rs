@@ -12,7 +12,7 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::{Binding, Holders};
 use quartermaster_core::domain::source::{Description, Meter, Reading, SourceCommand};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::day;
 use quartermaster_presentation::audit::report::{Scope, verify};
@@ -33,7 +33,7 @@ fn verified(world: &World, scope: Scope) -> BTreeMap<String, String> {
 
 #[test]
 fn bound_seats_are_neither_owned_nor_overused() {
-    let mut world = World::licensed(100);
+    let mut world = World::licensed_under(FIRST_RULES, 100);
     world.upgrade();
     let binding = Binding { source: "eda".into(), feature: "simulator".into(), spare: 0 };
     world.must(Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding, reservations: None }));
@@ -61,7 +61,7 @@ fn bound_seats_are_neither_owned_nor_overused() {
 #[test]
 fn a_late_report_still_amends_its_day_a_year_later() {
     for (is_upgraded, later) in [(true, "2026-11-22 120 30 final"), (false, "2026-11-22 90 0 as_closed")] {
-        let mut world = World::licensed(100);
+        let mut world = World::licensed_under(FIRST_RULES, 100);
         if is_upgraded {
             world.upgrade();
         }
@@ -98,7 +98,7 @@ fn the_period_is_summed_up() {
 
 #[test]
 fn licenses_are_listed_for_their_validity_period() {
-    let mut world = World::licensed(100);
+    let mut world = World::licensed_under(FIRST_RULES, 100);
     let (starts, expires) = (Moment(START + DAY_MS / 4), Moment(START + 9 * DAY_MS / 4));
     for license in [License { starts, expires, ..license("term", 5) }, license("gone", 7)] {
         world.now += 1_000;
@@ -133,7 +133,7 @@ fn usage_with_a_wrong_date_is_reported_on_the_correct_day() {
 
 #[test]
 fn after_time_was_set_back_no_license_is_owned_twice() {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     world.upgrade();
     let renewal = Moment(START + 18 * DAY_MS);
     world.must(Command::InstallLicense {
@@ -158,7 +158,7 @@ fn after_time_was_set_back_no_license_is_owned_twice() {
 
 #[test]
 fn a_license_within_an_outage_is_listed_for_its_own_days() {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     let (starts, expires) = (Moment(START + DAY_MS), Moment(START + 5 * DAY_MS / 2));
     world.must(Command::InstallLicense {
         license: Box::new(License { starts, expires, ..license("short", 5) }),
@@ -176,7 +176,7 @@ fn a_license_within_an_outage_is_listed_for_its_own_days() {
 #[test]
 fn an_upgrade_preserves_late_reports_from_the_first_rules() {
     for between in [5, 6] {
-        let mut world = World::licensed(100);
+        let mut world = World::licensed_under(FIRST_RULES, 100);
         let scope = world.everything();
         world.uses("S1", 90, 0);
         world.days_pass(1);
@@ -208,7 +208,7 @@ fn days_lost_in_a_restore_are_not_reported_as_an_outage() {
 
 #[test]
 fn user_text_is_escaped_in_reports() {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     world.must(Command::InstallLicense { license: Box::new(license("=1+1<script>", 5)), replaced: None });
     let report = verified(&world, world.everything());
     assert!(report["licenses.csv"].contains(",\"'=1+1<script>\","));
@@ -218,7 +218,8 @@ fn user_text_is_escaped_in_reports() {
 /// Compares a report, made from audit records long after, with what all records gave at the time.
 fn check(steps: Vec<Step>) {
     let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
-    let (mut world, _) = run(&[Step { clock: 0, intents, again: false }].into_iter().chain(steps).collect::<Vec<_>>());
+    let (mut world, _) =
+        run(FIRST_RULES, &[Step { clock: 0, intents, again: false }].into_iter().chain(steps).collect::<Vec<_>>());
     world.days_pass(40);
     let (mut ledger, mut volume, mut peaks) = (Ledger::new(), BTreeMap::new(), BTreeMap::new());
     for stored in &world.journal {

@@ -12,7 +12,7 @@ use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::demand::PastDemand;
 use quartermaster_core::projection::accounting::statement::Period;
@@ -60,7 +60,7 @@ impl Run {
     fn play(seed: u64, is_idle: bool, variant: Variant) -> Run {
         let mut dice = Dice(seed);
         let extra = if is_idle { 1_000 } else { 0 };
-        let mut world = World::licensed(extra + 30 + dice.below(100));
+        let mut world = World::licensed_under(FIRST_RULES, extra + 30 + dice.below(100));
         world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
 
         let permanent = seats("base", "sim", extra + 1 + dice.below(10), extra + 2 + dice.below(20));

@@ -12,7 +12,7 @@ use quartermaster_core::domain::event::{DayUse, Event};
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::statement::{Period, SeatDays, split};
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
@@ -30,7 +30,7 @@ pub(crate) fn sample_event() -> Event {
 }
 
 fn world() -> World {
-    let mut world = World::licensed(100);
+    let mut world = World::licensed_under(FIRST_RULES, 100);
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
     let settings = ChangeSettings { retention_days: Some(4), ..ChangeSettings::default() };
     world.run(world.admin(), Command::ChangeSettings { settings, schedule: None });

@@ -6,7 +6,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{World, system};
@@ -14,7 +14,7 @@ use quartermaster_testkit::world::{World, system};
 const HASH: &str = "$argon2id$new";
 
 fn upgraded() -> World {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
     world
 }

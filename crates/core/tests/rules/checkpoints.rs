@@ -7,7 +7,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Level;
-use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::state::{FIRST_RULES, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report};
@@ -16,7 +16,7 @@ use crate::golden::{golden_lines, list};
 
 /// A state with something of every kind.
 fn state() -> World {
-    let mut world = World::licensed(100);
+    let mut world = World::licensed_under(FIRST_RULES, 100);
     let token = UserCommand::CreateToken {
         user: "admin".into(),
         hash: [8; 32],

@@ -17,7 +17,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::{Description, Meter, SourceCommand};
-use quartermaster_core::domain::state::{RULES_7, RULES_8};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_7, RULES_8};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
@@ -34,7 +34,7 @@ const TOO_MANY_IDS: ReportStatus = ReportStatus::Refused(ReportRefusal::TooManyR
 /// Has reporters `idx1` and `idx7` that are bound to slaves of their names, unbound reporters `fleet` and `other`, a
 /// holder of seats `ci`, and a viewer `guest`.
 fn world(rules: u32) -> World {
-    let mut world = World::licensed(1_000);
+    let mut world = World::licensed_under(FIRST_RULES, 1_000);
     world.run(system(), Command::UpgradeRules { rules });
     let bound = ["idx1", "idx7"].map(|name| (name, "reporter", Some(name.into())));
     let unbound = [("fleet", "reporter"), ("other", "reporter"), ("ci", "seat_holder"), ("guest", "viewer")];

@@ -10,7 +10,7 @@ use quartermaster_core::domain::gate::agent::CheckIn;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::source::SourceCommand;
-use quartermaster_core::domain::state::{RULES_9, RULES_10, RULES_11, RULES_12};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 
@@ -20,7 +20,7 @@ use crate::fair_use::{assert_is_restored, checkout};
 const TABLE_KEYS: u64 = 200_000;
 
 fn world(rules: u32) -> World {
-    let mut world = World::licensed(1 << 40);
+    let mut world = World::licensed_under(FIRST_RULES, 1 << 40);
     world.run(system(), Command::UpgradeRules { rules });
     let license = Box::new(seats("seats", "review", 9, 0));
     world.run(world.admin(), Command::InstallLicense { license, replaced: None });

@@ -6,7 +6,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::{Level, Report};
-use quartermaster_core::domain::state::{RULES_12, RULES_13, RULES_14};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_12, RULES_13, RULES_14};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
@@ -16,7 +16,7 @@ use quartermaster_testkit::world::{DAY_MS, World, license, report, system};
 const HOUR_MS: u64 = 3_600_000;
 
 fn world(rules: u32) -> World {
-    let mut world = World::licensed(100);
+    let mut world = World::licensed_under(FIRST_RULES, 100);
     world.run(system(), Command::UpgradeRules { rules });
     world
 }

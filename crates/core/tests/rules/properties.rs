@@ -13,7 +13,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::Heads;
+use quartermaster_core::domain::state::{FIRST_RULES, Heads};
 use quartermaster_core::domain::stored::checkpoint::Loader;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection;
@@ -32,7 +32,7 @@ fn load(mut bytes: &[u8]) -> Ledger {
 }
 
 pub(crate) fn check_history(steps: &[Step]) {
-    let (world, halfway) = run(steps);
+    let (world, halfway) = run(FIRST_RULES, steps);
     let digest = world.ledger.state_digest();
 
     let mut second = Ledger::new();
@@ -149,7 +149,7 @@ proptest! {
     fn bytes_that_are_no_batch_are_an_error_and_never_a_panic(bytes in vec(any::<u8>(), 0..300), cut in 0_usize..200) {
         prop_assert!(bytes.first() == Some(&1) || decode_batch(&bytes).is_err());
         drop(decode_batch(&bytes));
-        let world = World::new();
+        let world = World::under(FIRST_RULES);
         let batch = &world.batches[1];
         let cut = cut.min(batch.len() - 1);
         drop(decode_batch(&batch[..cut]));
@@ -207,7 +207,7 @@ fn histories_reach_every_event_and_most_refusals() {
         }
 
         let steps = vec(step(), 1..60).new_tree(&mut runner).expect("a history is made").current();
-        let (world, _) = run(&steps);
+        let (world, _) = run(FIRST_RULES, &steps);
         for stored in &world.journal {
             let outcome = Record::decode(&stored.bytes).expect("the journal holds records").outcome;
             match &outcome {

@@ -7,7 +7,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
@@ -21,7 +21,7 @@ const HOUR: u64 = 3_600_000;
 
 /// Returns a world with the given number of `review` seats, of which one may be borrowed.
 pub(crate) fn with_seats(rules: u32, count: u64) -> World {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     world.run(system(), Command::UpgradeRules { rules });
     world.run(
         world.admin(),

@@ -11,7 +11,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection;
 use quartermaster_testkit::history::seats::history;
@@ -100,7 +100,7 @@ fn histories_of_seats_reach_every_event() {
         }
 
         let steps = history().new_tree(&mut runner).expect("a history is made").current();
-        let (world, _) = run(&steps);
+        let (world, _) = run(FIRST_RULES, &steps);
         for stored in &world.journal {
             let Record { outcome, kind, .. } = Record::decode(&stored.bytes).expect("the journal holds records");
             match outcome {

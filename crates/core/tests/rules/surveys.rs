@@ -10,6 +10,7 @@ use quartermaster_core::domain::seat::evidence::{Assessment, Ending};
 use quartermaster_core::domain::source::amendment::Amendment;
 use quartermaster_core::domain::source::survey::{Holder, Holding, Survey, SurveyChanges};
 use quartermaster_core::domain::source::{SourceCommand, SourceEvent};
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{World, source_description, source_reading, system};
 
@@ -68,7 +69,7 @@ pub(crate) fn sample_events() -> Vec<Event> {
 
 #[test]
 fn rules_8_refuse_the_commands() {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     world.run(system(), Command::UpgradeRules { rules: 8 });
     for command in sample_commands() {
         let outcome = world.run(world.admin(), command);

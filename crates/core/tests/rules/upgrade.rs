@@ -54,7 +54,7 @@ fn upgraded() -> World {
 }
 
 fn upgraded_to(rules: u32) -> World {
-    let mut world = World::licensed(70);
+    let mut world = World::licensed_under(FIRST_RULES, 70);
     assert_eq!(world.ledger.state.rules, FIRST_RULES, "a cluster begins as the first release begins it");
     let upgrade = world.run(system(), Command::UpgradeRules { rules });
     assert!(matches!(upgrade, Outcome::Done(events) if events.len() == 1));
@@ -63,7 +63,7 @@ fn upgraded_to(rules: u32) -> World {
 
 #[test]
 fn audit_records_hold_the_origin_the_reason_and_the_refused_request() {
-    let mut world = World::licensed(70);
+    let mut world = World::licensed_under(FIRST_RULES, 70);
     assert_eq!(requested(&mut world, too_large()).details, None, "the first release could not read it");
 
     let mut world = upgraded();
@@ -104,7 +104,7 @@ fn a_record_can_be_left_out_of_the_audit_chain_and_the_rest_still_be_checked() {
 
 #[test]
 fn refusals_of_the_first_release_are_unchanged() {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     let asked = world.run(world.admin(), Command::AdoptRules { rules: 6 });
     assert_eq!(asked, Outcome::Refused(Refusal::RulesUnknown { asked: 6, current: 5, newest: 5 }));
     assert_eq!(world.ledger.state.rules, 5);
@@ -118,7 +118,7 @@ fn unsupported_rules_stop_the_node_with_a_message() {
     let intent = Intent { id, actor: system(), key: None, command, origin: None };
     newer(Intent::decode(&intent.encode(NEWEST_RULES)).expect_err("it may not be decided"));
 
-    let mut state = World::new().ledger.state;
+    let mut state = World::under(FIRST_RULES).ledger.state;
     state.rules = NEWEST_RULES + 1;
     let first = encode_chunks(&state).next().expect("a chunk");
     newer(Loader::default().take(&first).expect_err("it may not be loaded"));
@@ -126,7 +126,7 @@ fn unsupported_rules_stop_the_node_with_a_message() {
 
 #[test]
 fn the_first_release_cannot_load_upgraded_checkpoints() {
-    for (world, format) in [(World::new(), 1), (upgraded(), 2)] {
+    for (world, format) in [(World::under(FIRST_RULES), 1), (upgraded(), 2)] {
         assert!(encode_chunks(&world.ledger.state).all(|chunk| chunk[0] == format));
         let mut loader = Loader::default();
         encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
@@ -171,7 +171,7 @@ fn bytes_of_rules_6_stay_readable_too() {
 
 #[test]
 fn a_client_has_one_address_before_and_after_the_upgrade() {
-    let mut world = World::new();
+    let mut world = World::under(FIRST_RULES);
     world.run(
         world.admin(),
         Command::InstallLicense { license: Box::new(seats("seats", "review", 9, 0)), replaced: None },

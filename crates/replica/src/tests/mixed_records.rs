@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::command::{Class, Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::StoredRecord;
-use quartermaster_core::domain::state::{RULES_9, RULES_10};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_9, RULES_10};
 use quartermaster_core::domain::stored::checkpoint;
 use quartermaster_testkit::world::{DAY_MS, World, system};
 use rocksdb::IteratorMode;
@@ -26,7 +26,7 @@ fn report(world: &mut World, count: usize) {
 
 /// Returns a history with three reports under rules 9, three under rules 10, and three more on the next day.
 pub(crate) fn history() -> World {
-    let mut world = World::licensed(1_000);
+    let mut world = World::licensed_under(FIRST_RULES, 1_000);
     for rules in [RULES_9, RULES_10] {
         world.run(system(), Command::UpgradeRules { rules });
         report(&mut world, 3);

@@ -248,10 +248,9 @@ pub fn step() -> impl Strategy<Value = Step> {
     })
 }
 
-pub fn run(steps: &[Step]) -> (World, Vec<u8>) {
-    let mut world = World::empty();
-    world.run(system(), init());
-    world.run(world.admin(), Command::TrustKey(issuer()));
+/// Runs a history that begins under `rules`. Returns the world, and a checkpoint from the middle of the history.
+pub fn run(rules: u32, steps: &[Step]) -> (World, Vec<u8>) {
+    let mut world = World::under(rules);
     let mut halfway = Vec::new();
     for (number, step) in steps.iter().enumerate() {
         world.now = world.now.saturating_add_signed(step.clock);

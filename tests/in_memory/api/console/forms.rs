@@ -1,5 +1,6 @@
 //! The console's forms.
 
+use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::json;
 
 use super::{BEGIN, ClaimsFile, Desk, Format, Moment, OURS, PASSWORD, Pairs, between, issuer, sign};
@@ -145,7 +146,7 @@ async fn a_token_is_restricted_unless_the_password_is_given() {
 
 #[tokio::test]
 async fn before_rules_8_the_form_says_that_a_token_is_unrestricted() {
-    let cluster = super::Cluster::new();
+    let cluster = super::Cluster::under(FIRST_RULES);
     let mut desk = Desk {
         console: super::Console::new(cluster.context.clone(), super::Manual::default()),
         cluster,

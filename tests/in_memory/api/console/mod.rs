@@ -23,6 +23,7 @@ use quartermaster_api::request::{Head, Raw, Request};
 use quartermaster_api::response::Content;
 use quartermaster_console::{Console, Manual};
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -122,7 +123,7 @@ impl Answer {
 impl Desk {
     /// Signs in to a cluster that has not been used yet.
     async fn empty() -> Desk {
-        let cluster = Cluster::new();
+        let cluster = Cluster::under(FIRST_RULES);
         cluster.upgrade();
         cluster.begin();
         let mut desk =

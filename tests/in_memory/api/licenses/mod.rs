@@ -11,6 +11,7 @@ mod warnings;
 use hyper::HeaderMap;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::signing;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -35,7 +36,7 @@ struct Installed {
 
 impl Site {
     async fn new() -> Site {
-        let estate = Estate::without_licenses();
+        let estate = Estate::without_licenses(FIRST_RULES);
         estate.cluster.begin();
         estate.cluster.upgrade();
         for format in [Format::Native, Format::Elastic] {

@@ -1,6 +1,7 @@
 //! The settings of nodes, clients, the cluster, providers and the agent.
 
 use quartermaster_core::domain::cluster::policy::Policy;
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_presentation::settings::{SETTINGS, Setting, Unit};
 use quartermaster_server::config::Settings as NodeSettings;
 use serde_json::{Value, json};
@@ -48,7 +49,7 @@ async fn range(cluster: &Cluster, setting: &Setting) -> String {
 }
 
 async fn cluster_settings() -> String {
-    let cluster = Cluster::new();
+    let cluster = Cluster::under(FIRST_RULES);
     cluster.upgrade();
     let defaults = request(&cluster, "GET", "").await;
 

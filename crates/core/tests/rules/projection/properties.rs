@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
 use quartermaster_core::projection::pool;
 use quartermaster_core::projection::slave::search::SlaveFilter;
 use quartermaster_core::projection::slave::{self, SlaveStatus, SlaveView};
@@ -53,7 +53,7 @@ proptest! {
 
 fn check(steps: &[Step]) {
     let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
-    let (world, _) = run(&[&[Step { clock: 0, intents, again: false }], steps].concat());
+    let (world, _) = run(FIRST_RULES, &[&[Step { clock: 0, intents, again: false }], steps].concat());
     let (mut ledger, mut history, mut sums) = (Ledger::new(), UsageHistory::default(), BTreeMap::<u64, Volume>::new());
     for stored in &world.journal {
         let record = ledger.replay(stored.bytes.clone()).expect("it was applied").record;

@@ -21,7 +21,7 @@ use quartermaster_core::domain::name::{Name, Set, hex};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::pool;
 use quartermaster_core::projection::slave;
@@ -42,7 +42,7 @@ type Output = Result<String, Box<dyn Error>>;
 
 impl Script {
     pub(crate) fn new() -> Script {
-        Script { world: World::new(), last: Vec::new(), tokens: 0 }
+        Script { world: World::under(FIRST_RULES), last: Vec::new(), tokens: 0 }
     }
 
     fn ask(&mut self, context: &Context, key: Option<&str>, command: Command) -> Output {

@@ -17,7 +17,7 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::seat::state::Seats;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
@@ -36,7 +36,7 @@ struct Site {
 
 impl Site {
     fn new(rules: u32) -> Site {
-        let mut world = World::new();
+        let mut world = World::under(FIRST_RULES);
         world.run(system(), Command::UpgradeRules { rules });
         USERS.iter().for_each(|user| holder(&mut world, user));
         Site { world }
