@@ -1,4 +1,4 @@
-//! The client crate, the example in Python, and the example as versions 0.3 and 0.4 released it.
+//! The client crate, the example in Python, and the example as versions 0.3, 0.4 and 0.10 released it.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -24,7 +24,7 @@ impl Verifiers {
         let python = Command::new("python3")
             .args(format!("scripts/tools/checks/verify_proofs.py {ISSUER}"))
             .args("examples/verify_proof.py tests/released/0.3/verify_proof.py")
-            .arg("tests/released/0.4/verify_proof.py")
+            .args("tests/released/0.4/verify_proof.py tests/released/0.10/verify_proof.py")
             .env("PYTHONPATH", client_library("cryptography-51.0.1"))
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())
@@ -36,7 +36,8 @@ impl Verifiers {
         Verifiers { python: None, verdicts: BTreeMap::new(), released: None }
     }
 
-    /// Returns the crate's verdict. The example and 0.4's copy have to agree, and 0.3's has to accept what they accept.
+    /// Returns the crate's verdict. The example and its copies since 0.4 have to agree, and 0.3's has to accept what
+    /// they accept.
     pub(super) fn verify(
         &mut self,
         proof: &str,
@@ -56,8 +57,8 @@ impl Verifiers {
         });
         python.write_line(&question.to_string());
         let line = python.read_line();
-        let [example, of_release, of_0_4]: [Value; 3] = serde_json::from_str(&line).expect("three results");
-        for (field, value) in of_0_4.as_object().expect("an object") {
+        let [example, of_release, of_0_4, of_0_10]: [Value; 4] = serde_json::from_str(&line).expect("four results");
+        for (field, value) in [&of_0_4, &of_0_10].into_iter().flat_map(|copy| copy.as_object().expect("an object")) {
             assert_eq!(&example[field], value, "{question}");
         }
 

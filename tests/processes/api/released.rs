@@ -20,6 +20,8 @@ mod seventh;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[path = "../../released/0.6/client.rs"]
 mod sixth;
+#[path = "../../released/0.10/client.rs"]
+mod tenth;
 #[path = "../../released/0.3/client.rs"]
 mod third;
 
@@ -54,4 +56,11 @@ fn the_programs_of_all_releases_run() {
     shards["ram_shards_limit"] = 48.into();
     let renewal = cluster.signed_as("redis", &shards);
     runtime.block_on(ninth::run(nodes(), ADMIN, PASSWORD, renewal)).expect("it works as it did");
+
+    let read_file = |name| std::fs::read_to_string(cluster.path(name)).expect("a file");
+    std::fs::write(cluster.path("stranger.json"), r#"{"quota": "1GB"}"#).expect("written");
+    cluster.anonymous("license keygen --out stranger.pem").run().succeeds();
+    cluster.anonymous("license sign --key stranger.pem --claims stranger.json --out stranger.lic").run().succeeds();
+    let (key, untrusted) = (read_file("stranger.pem.pub"), read_file("stranger.lic"));
+    runtime.block_on(tenth::run(nodes(), ADMIN, PASSWORD, key, &untrusted)).expect("it works as it did");
 }

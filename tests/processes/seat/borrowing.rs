@@ -87,7 +87,7 @@ fn the_released_verifiers_accept_the_saved_file() {
 
     let cluster = with_laptop();
     cluster.run("seat borrow laptop --for 48h --out laptop.proof").succeeds();
-    for folder in ["examples", "tests/released/0.3", "tests/released/0.4"] {
+    for folder in ["examples", "tests/released/0.3", "tests/released/0.4", "tests/released/0.10"] {
         Command::new("python3")
             .arg(format!("{}/{folder}/verify_proof.py", env!("CARGO_MANIFEST_DIR")))
             .arg(cluster.path("laptop.proof"))

@@ -9,7 +9,7 @@ use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::{
-    FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13,
+    FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14,
 };
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_testkit::Command;
@@ -100,6 +100,12 @@ async fn the_eighth_releases_log_is_decided_again_record_by_record() {
 async fn the_ninth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("0.9", RULES_13, 1188, "129c8706a53efe5e6d7ee2e38bc15b59e2e0e8211b8d538a0d171d14790bef19").await;
+}
+
+#[tokio::test]
+async fn the_tenth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("0.10", RULES_14, 1224, "aea751d47a623dcee9097c288b91c16e1107363768ac28830c2c31cb58be0d85").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
