@@ -11,20 +11,22 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::environment::reset_umask;
 use crate::prerequisites::{check_program, faketime_library};
 use crate::wait::with_timeout;
-use crate::{Output, wait_for};
+use crate::{Output, threads, wait_for};
 
 /// A builder for a child process. Tests use it instead of [`std::process::Command`].
 #[must_use = "a command does nothing until it is run or spawned"]
 pub struct Command(process::Command);
 
 impl Command {
-    /// Returns a command that inherits only `PATH`. It has no input and no home directory, and its output is captured.
+    /// Returns a command that inherits only `PATH`, and `QM_REQUEST_THREADS` for the tools that start nodes. It has no
+    /// input and no home directory, and its output is captured.
     pub fn new(program: impl AsRef<OsStr>) -> Command {
         reset_umask();
         check_program(program.as_ref());
 
         let mut command = process::Command::new(program);
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        command.envs(std::env::var_os(threads::VARIABLE).map(|forced| (threads::VARIABLE, forced)));
         command.envs([("TZ", "UTC"), ("LC_ALL", "C.UTF-8"), ("PYTHONDONTWRITEBYTECODE", "1")]);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         Command(command)

@@ -8,7 +8,9 @@
 //! | mock an HTTP server | [`MockServer`] |
 //! | skip a test whose prerequisite is missing | [`require!`], or [`skip`] |
 //! | choose the seeds of a model | [`seeds`], or [`for_each_seed`] |
+//! | choose the request threads of a node | [`request_threads`] |
 //! | test the domain rules | [`world`], [`history`] and [`invariants`] |
+//! | check scenarios and transcripts | [`recording`] |
 //!
 //! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness`.
 
@@ -20,7 +22,9 @@ pub mod invariants;
 mod mock;
 mod output;
 mod prerequisites;
+pub mod recording;
 mod seeds;
+mod threads;
 mod wait;
 pub mod world;
 
@@ -32,4 +36,5 @@ pub use output::{Output, assert_contains};
 pub use prerequisites::{Prerequisite, client_library, lint_metrics, skip};
 pub use rustix::process::Signal;
 pub use seeds::{for_each_seed, is_seed_count_chosen, replay_command, seeds};
+pub use threads::request_threads;
 pub use wait::{TIMEOUT, wait_for, wait_for_async, wait_for_text};

@@ -94,7 +94,10 @@ fn testing_a_backup_changes_neither_the_running_cluster_nor_its_context() {
     let serve = format!("serve --listen {} --peer-listen {} --metrics-listen {}", copy.api, copy.peer, copy.metrics);
 
     // The administrator's shell may be pinned to the running cluster.
-    let drill = shell(&cluster, &script.replace("quartermaster serve", &format!("quartermaster {serve}")));
+    let drill = shell(
+        &cluster,
+        &script.replace("quartermaster serve", &format!("quartermaster {serve} {}", copy.thread_flag())),
+    );
     let output = drill.env("QUARTERMASTER_ADDR", cluster.nodes[0].url()).env("QUARTERMASTER_CONTEXT", "test").run();
     output.succeeds().prints(&format!("Restored      from cluster {}", journal_before[0].as_str().unwrap()));
 

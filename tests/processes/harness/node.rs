@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::{fs, thread};
 
 use quartermaster_testkit::{
-    Command, Output, Process, Response, Signal, exchange, free_address, wait_for, wait_for_text,
+    Command, Output, Process, Response, Signal, exchange, free_address, request_threads, wait_for, wait_for_text,
 };
 
 use crate::harness::retries::{Retries, json_headers};
@@ -57,6 +57,8 @@ pub(crate) struct Node {
     pub(crate) peer_addresses: String,
     /// Where it saves scheduled backups.
     pub(crate) backup_folder: Option<PathBuf>,
+    /// Depends on the last digit of its name. A test only sets this if the threads are its subject.
+    pub(crate) request_threads: usize,
     /// Additional arguments for `serve`.
     pub(crate) arguments: Vec<String>,
     /// Additional environment variables.
@@ -68,6 +70,8 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(folder: &Path, name: &str, retries: Arc<Retries>) -> Node {
+        let number = name.chars().last().and_then(|last| last.to_digit(10)).unwrap_or(1);
+
         Node {
             name: name.to_owned(),
             id: 0,
@@ -82,6 +86,7 @@ impl Node {
             offset_file: None,
             peer_addresses: String::new(),
             backup_folder: None,
+            request_threads: request_threads(number.into()),
             arguments: Vec::new(),
             environment: Vec::new(),
             retries,
@@ -102,7 +107,8 @@ impl Node {
         let mut command = program_after("ulimit -Sn 1024", &self.binary)
             .args("serve --data-dir")
             .arg(&self.data)
-            .args(format!("--listen {} --peer-listen {} --metrics-listen {}", self.api, self.peer, self.metrics));
+            .args(format!("--listen {} --peer-listen {} --metrics-listen {}", self.api, self.peer, self.metrics))
+            .args(self.thread_flag());
         if !self.encrypted {
             command = command.arg("--plain-http");
         }
@@ -123,6 +129,11 @@ impl Node {
         }
 
         self.process = Some(command.envs(&SETTINGS).envs(&self.environment).log_to(&self.log).spawn());
+    }
+
+    /// Returns the flag of `serve` that sets this node's request threads.
+    pub(crate) fn thread_flag(&self) -> String {
+        format!("--request-threads {}", self.request_threads)
     }
 
     /// Returns the flags that describe this node to `cluster init`, `cluster join` and `cluster restore`.
