@@ -1,6 +1,6 @@
 //! `cluster prepare` and `serve --prepared`: nodes without a shared disk become one cluster, and never two.
 
-use std::fs;
+use std::{fs, iter};
 
 use quartermaster_testkit::{Command, Output, free_address, require, wait_for};
 
@@ -208,13 +208,19 @@ fn new_certificates_are_served_without_a_signal() {
 #[test]
 fn the_printed_commands_form_a_cluster() {
     let mut cluster = Cluster::unformed();
-    let [api, peer] = [cluster.nodes[0].api, cluster.nodes[0].peer].map(|address| address.port());
+    // The commands put the metrics on the next port, which must not belong to another test.
+    let [api, peer, _] = iter::repeat_with(|| [(); 3].map(|()| free_address().port()))
+        .find(|&[api, peer, metrics]| api < peer && metrics == peer + 1)
+        .unwrap();
+    cluster.nodes.iter_mut().for_each(|node| node.api.set_port(api));
     let line = format!("cluster prepare --api-port {api} --peer-port {peer} {}", HOSTS.join(" "));
     let printed = cluster.anonymous(&line).run().succeeds().stderr();
 
     let commands = printed.lines().filter_map(|line| line.strip_prefix("  quartermaster serve "));
-    let start = |(flags, host)| cluster.anonymous(&format!("serve {flags}")).log_to(cluster.path(host)).spawn();
-    let _nodes: Vec<_> = commands.zip(HOSTS).map(start).collect();
+    let start = |(flags, node): (&str, &Node)| {
+        cluster.anonymous(&format!("serve {flags} {}", node.thread_flag())).log_to(cluster.path(&node.name)).spawn()
+    };
+    let _nodes: Vec<_> = commands.zip(&cluster.nodes).map(start).collect();
 
     cluster.ca = Some(cluster.path("operator/ca.pem"));
     cluster.password_file = cluster.path("operator/admin.password");
