@@ -15,7 +15,6 @@ use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_core::domain::time::Day;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 
 use super::rules_mark::RulesMark;
 use crate::store::{Retention, Row, StateDb, StoreError, StoredRow};
@@ -186,7 +185,6 @@ impl Tail {
 pub(crate) struct Journal {
     db: RwLock<Option<StateDb>>,
     tail: Mutex<Tail>,
-    last_seq: watch::Sender<u64>,
     /// Held while the tail is written, so that the database cannot be replaced at the same time.
     writing: Mutex<()>,
     /// Held while [`Journal::fetch`] reads, so that a hung disk cannot use up the blocking threads.
@@ -199,16 +197,8 @@ impl Journal {
     /// Creates a journal on an open database that ends at `position`.
     #[must_use]
     pub(crate) fn new(db: StateDb, position: Position, rules: RulesMark) -> Journal {
-        let sender = watch::Sender::new(position.seq);
         let tail = Mutex::new(Tail::after(&db, position));
-        Journal {
-            db: RwLock::new(Some(db)),
-            tail,
-            last_seq: sender,
-            writing: Mutex::default(),
-            fetching: Arc::default(),
-            rules,
-        }
+        Journal { db: RwLock::new(Some(db)), tail, writing: Mutex::default(), fetching: Arc::default(), rules }
     }
 
     /// Runs `work` on the database, keeping it open for the duration. This function blocks.
@@ -221,16 +211,12 @@ impl Journal {
         Ok(work(db.as_ref().ok_or(JournalError::Closed)?)?)
     }
 
-    /// Appends newly applied records. They are visible to readers immediately.
+    /// Appends newly applied records. Requests see them once their state is [published](crate::read::journal).
     pub(crate) fn append(&self, records: Vec<StoredRecord>, position: Position, rules: u32) {
         self.rules.require(rules);
-        let seq = position.seq;
-        {
-            let mut tail = self.tail.lock();
-            tail.push(records);
-            tail.position = position;
-        }
-        self.last_seq.send_if_modified(|last| std::mem::replace(last, seq) != seq);
+        let mut tail = self.tail.lock();
+        tail.push(records);
+        tail.position = position;
     }
 
     /// Moves the tail into the database and returns the new end position. The rows are durable after the next flush.
@@ -261,12 +247,6 @@ impl Journal {
     #[must_use]
     pub(crate) fn position(&self) -> Position {
         self.tail.lock().position.clone()
-    }
-
-    /// Subscribes to the position of the last record.
-    #[must_use]
-    pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
-        self.last_seq.subscribe()
     }
 
     /// Returns up to `limit` records after a position, in order. The page is also limited by size.
@@ -390,12 +370,9 @@ impl Journal {
         drop(db.take());
 
         let (new, position) = swap()?;
-        let seq = position.seq;
         let tail = Tail::after(&new, position);
         *db = Some(new);
         *self.tail.lock() = tail;
-        drop(db);
-        self.last_seq.send_replace(seq);
         Ok(())
     }
 

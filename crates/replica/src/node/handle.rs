@@ -31,13 +31,12 @@ use crate::cluster::peer_reports::LastReport;
 use crate::cluster::{members, time};
 use crate::log::LogHandle;
 use crate::peers::messages::MembersCall;
+use crate::read::journal;
 use crate::store::{Damage, ScrubProgress};
 use crate::types::Phase;
 use crate::write::submit;
 use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, host, ignore};
 
-/// Maximum number of records in one page, which is held in memory.
-const MAX_PAGE_RECORDS: usize = 10_000;
 /// A member counts as down after this long without a report. Members are polled every second.
 const DOWN_MS: u64 = 4_000;
 /// Maximum time that hanging tasks may delay the exit of the replica's thread.
@@ -265,14 +264,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the journal cannot be read.
     pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<StoredRecord>, Unavailable> {
-        let shared = Arc::clone(self.readable()?);
-        let limit = page.limit.min(MAX_PAGE_RECORDS);
-        let mut last_seq = shared.journal.subscribe();
-        if *last_seq.borrow() <= page.after {
-            // If no record arrives in time, the page is empty.
-            ignore(tokio::time::timeout(wait, last_seq.wait_for(|seq| *seq > page.after)).await);
-        }
-        blocking(move || shared.journal.page(page.after, limit)).await
+        journal::page(self.readable()?, page, wait).await
     }
 
     /// See [`crate::Replica::journal_back`].
@@ -280,8 +272,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the journal cannot be read.
     pub async fn journal_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, Unavailable> {
-        let shared = Arc::clone(self.readable()?);
-        blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(MAX_PAGE_RECORDS), ..page })).await
+        journal::page_back(self.readable()?, page).await
     }
 
     /// See [`crate::Replica::digest_at`].
@@ -289,8 +280,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the journal cannot be read.
     pub async fn digest_at(&self, seq: u64) -> Result<Option<Hash>, Unavailable> {
-        let shared = Arc::clone(self.readable()?);
-        blocking(move || Ok(shared.journal.get(seq)?.map(|stored| stored.digest))).await
+        journal::digest_at(self.readable()?, seq).await
     }
 
     /// See [`crate::Replica::audit_records`].
@@ -298,8 +288,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the journal cannot be read.
     pub async fn audit_records(&self, page: Page) -> Result<(Vec<StoredRecord>, u64), Unavailable> {
-        let shared = Arc::clone(self.readable()?);
-        blocking(move || shared.journal.audit_page(page.after, page.limit.min(MAX_PAGE_RECORDS))).await
+        journal::audit_page(self.readable()?, page).await
     }
 
     /// See [`crate::Replica::scrub`].
@@ -386,14 +375,6 @@ impl Cluster {
     pub(crate) fn parts(&self) -> &Arc<Shared> {
         self.shared.get().expect("the replica has started")
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    read: impl FnOnce() -> Result<T, crate::apply::journal::JournalError> + Send + 'static,
-) -> Result<T, Unavailable> {
-    let read = host::spawn_blocking(read).await;
-    read.map_err(|error| Unavailable::NotServing(error.to_string()))?
-        .map_err(|error| Unavailable::NotServing(error.to_string()))
 }
 
 /// Returns the status of each member. `applied_seq` is this node's last record.

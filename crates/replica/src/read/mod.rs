@@ -2,6 +2,7 @@
 
 pub mod as_of;
 mod audit_records;
+pub(crate) mod journal;
 pub(crate) mod leadership;
 pub(crate) mod linearizable;
 pub(crate) mod published_state;

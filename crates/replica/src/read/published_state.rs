@@ -14,6 +14,7 @@ use quartermaster_core::projection::usage::UsageHistory;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::ignore;
 use crate::types::TypeConfig;
 
 /// An immutable state with its position in the log.
@@ -91,6 +92,11 @@ impl PublishedState {
         self.applied.subscribe()
     }
 
+    /// Waits until the published state includes a record after the position `seq`.
+    pub(crate) async fn wait_for_record_after(&self, seq: u64) {
+        ignore(self.applied().wait_for(|_| self.newest().state.heads.seq > seq).await);
+    }
+
     /// Returns true if all log entries up to `index` have been applied.
     #[must_use]
     pub(crate) fn has_applied(&self, index: u64) -> bool {
@@ -128,8 +134,11 @@ impl StateUpdate<'_> {
     pub(crate) fn publish(self, newer: Arc<FrozenState>) {
         let StateUpdate { published, held } = self;
         let index = newer.index();
-        *held.unwrap_or_else(|| published.newest.write()) = newer;
+        let older = std::mem::replace(&mut *held.unwrap_or_else(|| published.newest.write()), newer);
         published.applied.send_replace(index);
+
+        // This frees everything that the update has copied, which readers need not wait for.
+        drop(older);
     }
 }
 

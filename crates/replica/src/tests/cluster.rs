@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_core::domain::engine::record::Outcome;
+use futures_util::FutureExt as _;
+use quartermaster_core::domain::engine::record::{Outcome, StoredRecord};
 
 use super::fixture::{Fixture, LONG, long_deadline, usage, wait_until};
+use crate::apply::journal::Position;
 use crate::peers::messages::LeaderId;
 use crate::read::leadership;
-use crate::{Consistency, Page, Unavailable};
+use crate::{Consistency, Page, PageBack, Unavailable};
 
 /// How often a short-lived condition is polled: often enough to hit a moment when no other task holds the state.
 const MAX_POLLS: usize = 1_000;
@@ -93,6 +95,35 @@ async fn the_journal_supports_paging_and_long_polls() {
     let (page, _) = tokio::join!(waiting, node.report("s1", 31, 1));
     assert_eq!(page.expect("a page").first().expect("a record").seq, last + 1);
     node.replica.stop().await;
+}
+
+/// Both a batch and a snapshot enter the journal before their state is published.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_see_no_record_before_its_state() {
+    let fixture = Fixture::new();
+    let node = fixture.first().await;
+    let last = node.insist(usage("s1", 1, 1)).await.expect("an answer").seq;
+
+    // The record is far ahead, so that the node's own writes cannot reach its position.
+    let shared = node.cluster.parts();
+    let ahead = last + 1_000;
+    let first = shared.journal.get(1).expect("a journal").expect("a record");
+    let position = Position { seq: ahead, ..shared.journal.position() };
+    shared.journal.append(vec![StoredRecord { seq: ahead, ..first }], position, shared.published.newest().state.rules);
+
+    let replica = &node.replica;
+    let page = Page { after: 0, limit: 10_000 };
+    let forward = replica.journal(page, Duration::ZERO).await.expect("a page");
+    let back = PageBack { before: u64::MAX, limit: 10_000, audit_only: false };
+    let backward = replica.journal_back(back).await.expect("a page");
+    let (audit, end) = replica.audit_records(Page { after: last, ..page }).await.expect("a page");
+
+    assert!(forward.iter().any(|stored| stored.seq == last) && backward.iter().any(|stored| stored.seq == last));
+    assert!(forward.iter().chain(&backward).chain(&audit).all(|stored| stored.seq < ahead));
+    assert!((last..ahead).contains(&end));
+    assert_eq!(replica.digest_at(ahead).await.expect("a journal"), None);
+    assert!(shared.published.wait_for_record_after(ahead - 1).now_or_never().is_none());
+    replica.stop().await;
 }
 
 /// A state that is still referenced has to be copied when it changes.

@@ -16,7 +16,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_system::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
-use quartermaster_testkit::{TIMEOUT, free_address, noon_zone};
+use quartermaster_testkit::{TIMEOUT, free_address, noon_zone, request_threads};
 use quartermaster_types::api::MemberRole;
 use smallvec::smallvec;
 use tokio::time::{Instant, sleep, timeout};
@@ -206,6 +206,11 @@ pub(crate) fn first_command(address: &str, zone: &str) -> InitCluster {
     }
 }
 
+/// Returns the readers of the node with this number, which alternate like the request threads of real test nodes.
+pub(crate) fn readers(node: u64) -> Readers {
+    if request_threads(node) == 0 { Readers::SameThread } else { Readers::OtherThreads }
+}
+
 /// Returns the options of a node with the default settings and without TLS.
 pub(crate) fn default_options(id: u64, dir: &Path, address: &str) -> Options {
     Options {
@@ -218,7 +223,7 @@ pub(crate) fn default_options(id: u64, dir: &Path, address: &str) -> Options {
         flush_policy: FlushPolicy::default(),
         has_backup_folder: false,
         machine: None,
-        readers: Readers::SameThread,
+        readers: readers(id),
         is_upgraded: false,
         on_sync: None,
         on_rules: None,
@@ -346,8 +351,7 @@ impl Node {
 
     /// Waits until the node has applied this record.
     pub(crate) async fn wait_for_record(&self, seq: u64) {
-        let mut last_seq = self.cluster.parts().journal.subscribe();
-        timeout(LONG, last_seq.wait_for(|now| *now >= seq)).await.expect("in time").expect("it runs");
+        timeout(LONG, self.cluster.parts().published.wait_for_record_after(seq - 1)).await.expect("in time");
     }
 
     pub(crate) fn applied_seq(&self) -> u64 {
