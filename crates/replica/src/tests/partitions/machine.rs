@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::host::disk::copy_tree;
 use crate::host::{Process, Simulation};
 use crate::tests::fixture::{Node, default_options};
-use crate::{Cluster, FlushPolicy, Options, Phase, ignore};
+use crate::{Cluster, FlushPolicy, Options, Phase, Readers, ignore};
 
 /// The way in which a machine's node is ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +25,7 @@ pub(super) struct Settings {
     pub flush_policy: FlushPolicy,
     pub peer_listen: SocketAddr,
     pub peer_address: BTreeMap<u64, String>,
+    pub readers: Readers,
 }
 
 #[derive(Clone)]
@@ -40,10 +41,10 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn boot(simulation: &Rc<Simulation>, id: u64, disk: PathBuf, settings: Settings) -> Machine {
-        let Settings { flush_policy, peer_listen, peer_address } = settings;
+        let Settings { flush_policy, peer_listen, peer_address, readers } = settings;
         simulation.network().power_on(id);
         let address = peer_listen.to_string();
-        let options = Options { flush_policy, peer_address, ..default_options(id, &disk, &address) };
+        let options = Options { flush_policy, peer_address, readers, ..default_options(id, &disk, &address) };
         let (cluster, replica) = Cluster::simulated(options, simulation.network().listen(peer_listen));
 
         let process = simulation.new_process(id);

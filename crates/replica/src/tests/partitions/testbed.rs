@@ -19,7 +19,7 @@ use crate::host::disk::copy_tree;
 use crate::host::{self, Outcome, Simulation, network};
 use crate::node::purge::renew_snapshot;
 use crate::peers::messages::MembersCall;
-use crate::tests::fixture::{Node, init_logging, wait_until};
+use crate::tests::fixture::{Node, init_logging, readers, wait_until};
 use crate::{FlushPolicy, Unavailable, create, ignore};
 
 /// The pause between two polls.
@@ -51,7 +51,7 @@ impl Setup {
     pub(super) fn simulate(self, scenario: impl AsyncFnOnce(&Testbed) + 'static) -> Outcome {
         init_logging();
         Simulation::run(self.seed, move |simulation| async move {
-            let testbed = Testbed::new(simulation, self.keep_log_bytes);
+            let testbed = Testbed::new(simulation, self);
             testbed.note(&format!("{self:?}"));
             let run = async {
                 Box::pin(operator::form(&testbed, self.voters)).await;
@@ -102,13 +102,15 @@ pub(super) struct Testbed {
     pub noticed_at: Cell<Instant>,
     /// The time of the last transfer of leadership by a leader that was not stopping.
     pub transferred_at: Cell<Option<Instant>>,
+    seed: u64,
     /// The addresses of the nodes that have moved.
     addresses: RefCell<BTreeMap<u64, SocketAddr>>,
     machines: RefCell<BTreeMap<u64, Machine>>,
 }
 
 impl Testbed {
-    fn new(simulation: Rc<Simulation>, keep_log_bytes: Option<u64>) -> Testbed {
+    fn new(simulation: Rc<Simulation>, setup: Setup) -> Testbed {
+        let Setup { seed, keep_log_bytes, .. } = setup;
         let default = FlushPolicy::default();
         Testbed {
             simulation,
@@ -122,6 +124,7 @@ impl Testbed {
             conditions: RefCell::default(),
             noticed_at: Cell::new(Instant::now()),
             transferred_at: Cell::default(),
+            seed,
             addresses: RefCell::default(),
             machines: RefCell::default(),
         }
@@ -204,7 +207,10 @@ impl Testbed {
 
     fn settings(&self, id: u64) -> Settings {
         let peer_address = self.peer_address.borrow().clone();
-        Settings { flush_policy: self.flush_policy, peer_listen: self.address(id), peer_address }
+        // A random draw would change the seed's faults. The parity alone would give some scenarios only one kind of
+        // readers, because the seed's remainder also selects the scenario.
+        let readers = readers(self.seed % 2 + id);
+        Settings { flush_policy: self.flush_policy, peer_listen: self.address(id), peer_address, readers }
     }
 
     fn expect_notice_within(&self, time: Duration) {
