@@ -106,8 +106,8 @@ pub struct Context {
     pub rejected_writes: RejectedWrites,
     /// The only folder from which licenses can be installed by file name; `None` disables this.
     pub license_folder: Option<PathBuf>,
-    /// The runtime for slow requests. If `None`, they run on the thread that received them.
-    pub offload: Option<Offload>,
+    /// The runtime for slow requests.
+    pub offload: Offload,
     /// Signs proofs, reports and backups. `None` if this node has no cluster certificate.
     pub signer: Option<CurrentSigner>,
     /// Lets only one request at a time scan all audit records, because each scan is expensive.
@@ -118,7 +118,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// Creates a context without providers, a license folder, an offload runtime or a signer.
+    /// Creates a context without providers, a license folder or a signer, in which slow requests run in place.
     #[must_use]
     pub fn new(replica: Replica, limits: Limits) -> Context {
         let access = Access::new(replica.clone());
@@ -130,7 +130,7 @@ impl Context {
             request_metrics: RequestMetrics::default(),
             rejected_writes: RejectedWrites::default(),
             license_folder: None,
-            offload: None,
+            offload: Offload::in_place(),
             signer: None,
             audit_scan_lock: Arc::default(),
             last_reserve: shedding::LastReserve::default(),
@@ -196,6 +196,8 @@ pub trait Dialect: 'static {
     const NAME: &'static str;
     /// The leading path segments that select this dialect.
     const PREFIXES: &'static [&'static str];
+    /// True if everything that a quick handler awaits has its own deadline, so that the request needs no timeout.
+    const HAS_OWN_DEADLINES: bool = false;
     /// Whether every path that supports GET also supports HEAD.
     const HEAD_IS_GET: bool = true;
     /// The route that handles OPTIONS on every known path, if the API supports that.

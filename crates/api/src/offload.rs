@@ -1,9 +1,11 @@
-//! Runs slow requests on a separate runtime. A node with few cores serves connections on the replica's thread, which
-//! must not be blocked by work such as building a long list or signing a certificate.
+//! Runs slow requests, such as those that build a long list or sign a certificate, on a separate runtime. They would
+//! otherwise delay the reports and heartbeats on the threads that serve connections. On a node without request threads,
+//! they would also block the replica.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::Either;
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -16,21 +18,29 @@ use super::response::{BodyStream, Content, Response};
 /// sent.
 const CHUNKS_AHEAD: usize = 1;
 
-/// Maximum number of concurrent medium-sized requests on the replica's thread. Together they take about 20 ms.
+/// Maximum number of concurrent medium-sized requests for each thread that serves connections. Together they take about
+/// 20 ms.
 const MAX_MEDIUM_REQUESTS: usize = 64;
 
 /// A handle to the runtime for slow requests.
 #[derive(Debug, Clone)]
 pub struct Offload {
-    runtime: Handle,
+    runtime: Option<Handle>,
     inline_permits: Arc<Semaphore>,
 }
 
 impl Offload {
-    /// Creates a handle that spawns work on `runtime`.
+    /// Creates a handle that spawns work on `runtime`, which keeps it off the `threads` that serve connections.
     #[must_use]
-    pub fn new(runtime: Handle) -> Offload {
-        Offload { runtime, inline_permits: Arc::new(Semaphore::new(MAX_MEDIUM_REQUESTS)) }
+    pub fn new(runtime: Handle, threads: usize) -> Offload {
+        Offload { runtime: Some(runtime), inline_permits: Arc::new(Semaphore::new(MAX_MEDIUM_REQUESTS * threads)) }
+    }
+
+    /// Creates a handle that runs work in the caller's task. It is for an in-memory replica, whose tests control the
+    /// clock and the order of tasks.
+    #[must_use]
+    pub(crate) fn in_place() -> Offload {
+        Offload { runtime: None, inline_permits: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)) }
     }
 
     /// Tries to acquire a permit to run a medium-sized request on the current thread.
@@ -39,46 +49,48 @@ impl Offload {
         Arc::clone(&self.inline_permits).try_acquire_owned().ok()
     }
 
-    /// Spawns `work` immediately. Dropping the returned future cancels the task. If the task panics, the panic is
-    /// propagated to the caller.
-    pub fn run<T: Send + 'static>(
+    /// Runs `work`. Dropping the returned future cancels it. If it panics, the panic is propagated to the caller.
+    pub fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &self,
-        work: impl Future<Output = T> + Send + 'static,
-    ) -> impl Future<Output = T> + Send + 'static {
-        let task = AbortOnDropHandle::new(self.runtime.spawn(work));
-        async move {
+        work: F,
+    ) -> impl Future<Output = T> + Send + use<T, F> {
+        let Some(runtime) = &self.runtime else { return Either::Left(work) };
+
+        let task = AbortOnDropHandle::new(runtime.spawn(work));
+        Either::Right(async move {
             task.await.unwrap_or_else(|error: JoinError| match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
                 Err(error) => panic!("the task was cancelled: {error}"),
             })
-        }
+        })
     }
 
     /// Moves the production of a streamed body to the offload runtime.
     #[must_use]
     pub fn offload_body(&self, response: Response) -> Response {
-        match response.body {
-            Content::Whole(_) => response,
-            Content::Stream(chunks) => Response { body: Content::Stream(self.chunks(chunks)), ..response },
-        }
+        let body = match (response.body, &self.runtime) {
+            (Content::Stream(chunks), Some(runtime)) => Content::Stream(produce_on(runtime, chunks)),
+            (body, _) => body,
+        };
+        Response { body, ..response }
     }
+}
 
-    fn chunks(&self, mut chunks: BodyStream) -> BodyStream {
-        let (sender, receiver) = mpsc::channel::<std::io::Result<Bytes>>(CHUNKS_AHEAD);
-        let task = AbortOnDropHandle::new(self.runtime.spawn(async move {
-            while let Some(chunk) = chunks.next().await {
-                if sender.send(chunk).await.is_err() {
-                    break;
-                }
+fn produce_on(runtime: &Handle, mut chunks: BodyStream) -> BodyStream {
+    let (sender, receiver) = mpsc::channel::<std::io::Result<Bytes>>(CHUNKS_AHEAD);
+    let task = AbortOnDropHandle::new(runtime.spawn(async move {
+        while let Some(chunk) = chunks.next().await {
+            if sender.send(chunk).await.is_err() {
+                break;
             }
-        }));
+        }
+    }));
 
-        // The stream owns the task, so that dropping the stream cancels it.
-        Box::pin(stream::unfold((receiver, task), |(mut receiver, task)| async move {
-            let chunk = receiver.recv().await?;
-            Some((chunk, (receiver, task)))
-        }))
-    }
+    // The stream owns the task, so that dropping the stream cancels it.
+    Box::pin(stream::unfold((receiver, task), |(mut receiver, task)| async move {
+        let chunk = receiver.recv().await?;
+        Some((chunk, (receiver, task)))
+    }))
 }
 
 #[cfg(test)]
@@ -105,7 +117,7 @@ mod tests {
     #[test]
     fn work_and_chunks_run_on_the_offload_runtime() {
         let runtime = runtime();
-        let offload = Offload::new(runtime.handle().clone());
+        let offload = Offload::new(runtime.handle().clone(), 1);
         assert_eq!(alone(offload.run(async { here() })).as_deref(), Some("offload"));
         let named = stream::iter(0..3).map(|at| Ok(Bytes::from(format!("{at} {}", here().unwrap_or_default()))));
         let response = offload.offload_body(Response::stream("text/plain", Box::pin(named)));
@@ -116,12 +128,11 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_medium_requests_on_the_request_thread_is_limited() {
+    fn the_number_of_medium_requests_is_limited_for_each_request_thread() {
         let runtime = runtime();
-        let offload = Offload::new(runtime.handle().clone());
-        let mut here: Vec<_> =
-            std::iter::from_fn(|| offload.clone().try_run_inline()).take(MAX_MEDIUM_REQUESTS + 1).collect();
-        assert_eq!(here.len(), MAX_MEDIUM_REQUESTS);
+        let offload = Offload::new(runtime.handle().clone(), 3);
+        let mut here: Vec<_> = std::iter::from_fn(|| offload.clone().try_run_inline()).take(1_000).collect();
+        assert_eq!(here.len(), 3 * MAX_MEDIUM_REQUESTS);
         here.pop();
         assert!(offload.try_run_inline().is_some());
     }
@@ -129,7 +140,7 @@ mod tests {
     #[test]
     fn dropping_the_future_cancels_the_work() {
         let runtime = runtime();
-        let offload = Offload::new(runtime.handle().clone());
+        let offload = Offload::new(runtime.handle().clone(), 1);
         let (held, gone) = tokio::sync::oneshot::channel::<()>();
         alone(async {
             drop(offload.run(async move {
@@ -144,6 +155,6 @@ mod tests {
     #[should_panic(expected = "a rule of thumb")]
     fn panics_are_propagated() {
         let runtime = runtime();
-        alone(Offload::new(runtime.handle().clone()).run(async { panic!("a rule of thumb") }));
+        alone(Offload::new(runtime.handle().clone(), 1).run(async { panic!("a rule of thumb") }));
     }
 }

@@ -1,8 +1,8 @@
 //! The pipeline that every request passes through: routing, authentication, the handler, error formatting and metrics.
 //!
 //! It is generic over the dialect. A route that is marked *quick* normally runs on the thread that received the
-//! request, and others are *offloaded* to a second runtime if the node has one. A *long* route, such as a stream or a
-//! long poll, gets an extended deadline.
+//! request, and others are *offloaded* to a second runtime. A *long* route, such as a stream or a long poll,
+//! gets an extended deadline.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +14,16 @@ use quartermaster_core::domain::account::user::Credential;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::owner;
+use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Consistency, View, metrics};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use super::discovery::Disclosure;
 use super::error::{ApiError, BadRequest};
-use super::offload::Offload;
 use super::request::{Body, Head, Request};
 use super::response::Response;
-use super::router::{PathParams, Route};
+use super::router::{Effort, MAX_QUICK_ROWS, PathParams, Route};
 use super::shedding::{self, USAGE_RETRY_SECONDS, Work};
 use super::{Call, Context, Dialect, Needs, enum_parameters, request_metrics};
 use crate::auth::{AuthError, Caller, Credentials, PasswordQueue};
@@ -35,6 +35,8 @@ const MAX_QUICK_BYTES: u64 = 4 << 10;
 /// Maximum body size of a request that runs on the receiving thread if a permit is available. This is about 200
 /// reports, or 0.3 ms of work.
 const MAX_MEDIUM_BYTES: u64 = 32 << 10;
+/// Maximum size of a quick request's query, because the vendors' filters and patterns apply to each field of a response.
+const MAX_QUICK_QUERY_BYTES: usize = 512;
 
 /// The response header with the request id.
 pub(super) const REQUEST_ID: HeaderName = HeaderName::from_static("quartermaster-request-id");
@@ -82,25 +84,32 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
 
             let has_long_query = D::is_long(&head);
             let is_long = has_long_query || route.is_long;
-            let is_quick = !has_long_query && route.is_quick;
+            let is_quick = match route.effort {
+                _ if has_long_query => false,
+                Effort::Quick => true,
+                Effort::Rows(rows) => Box::pin(has_few_rows(&cx, &head, rows)).await,
+                Effort::Slow => false,
+            };
             let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
             let write = !is_read(&head, route);
-            let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
+            let place = if is_quick { place_quick_request(&cx, &head, &body) } else { Place::Offloaded };
 
             // The future is large. Boxing it avoids copying it into each of the enclosing futures.
             let handling =
                 Box::pin(authenticate_and_handle::<D>(handler_cx, Arc::clone(&head), route, path_params, body));
-            let outcome = match &offload {
-                // Quick handlers enforce the deadline themselves, which saves a timer for each usage report.
-                None if is_quick => Ok(handling.await),
-                None => timeout_at(deadline, handling).await,
-                Some(offload) => timeout_at(deadline, offload.run(handling)).await,
+            let outcome = match &place {
+                // This saves a timer for each usage report.
+                Place::Here { .. } if D::HAS_OWN_DEADLINES => Ok(handling.await),
+                Place::Here { .. } => timeout_at(deadline, handling).await,
+                Place::Offloaded => timeout_at(deadline, cx.offload.run(handling)).await,
             };
 
             match outcome {
-                Ok((result, unread_body)) => match &offload {
-                    None => (route.path, result, unread_body),
-                    Some(offload) => (route.path, result.map(|response| offload.offload_body(response)), unread_body),
+                Ok((result, unread_body)) => match place {
+                    Place::Here { .. } => (route.path, result, unread_body),
+                    Place::Offloaded => {
+                        (route.path, result.map(|response| cx.offload.offload_body(response)), unread_body)
+                    }
                 },
                 Err(_elapsed) => (route.path, Err(ApiError::TooLate { write }), Body::empty()),
             }
@@ -150,26 +159,34 @@ fn mark_dry_run(response: &mut Response) {
     response.headers.push((DRY_RUN, hyper::header::HeaderValue::from_static("true")));
 }
 
-/// Returns the runtime to offload a request to, or `None` to run it on this thread. A quick request with a medium-sized
-/// body stays on this thread only if it gets a permit, which the caller holds until the request ends.
-fn choose_runtime(
-    cx: &Context,
-    head: &Head,
-    body: &Body,
-    is_quick: bool,
-) -> (Option<Offload>, Option<OwnedSemaphorePermit>) {
-    let Some(offload) = &cx.offload else { return (None, None) };
+/// Where a request runs.
+enum Place {
+    /// On the thread that received it. A request with a medium-sized body holds a permit until it ends.
+    Here { _permit: Option<OwnedSemaphorePermit> },
+    /// On the runtime for slow requests.
+    Offloaded,
+}
 
-    if is_quick && body.is_short(head, MAX_QUICK_BYTES) {
-        return (None, None);
+/// Returns true if a list is short enough to be quick, according to this node's newest state.
+async fn has_few_rows(cx: &Context, head: &Head, rows: fn(&State) -> usize) -> bool {
+    let view = cx.replica.view(Consistency::Stale, head.deadline).await;
+    view.is_ok_and(|view| rows(&view.state) <= MAX_QUICK_ROWS)
+}
+
+/// Returns where a request for a quick route runs, which depends on its size.
+fn place_quick_request(cx: &Context, head: &Head, body: &Body) -> Place {
+    if head.query.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>() > MAX_QUICK_QUERY_BYTES {
+        return Place::Offloaded;
     }
-    if is_quick
-        && body.is_short(head, MAX_MEDIUM_BYTES)
-        && let Some(permit) = offload.try_run_inline()
+    if body.is_short(head, MAX_QUICK_BYTES) {
+        return Place::Here { _permit: None };
+    }
+    if body.is_short(head, MAX_MEDIUM_BYTES)
+        && let Some(permit) = cx.offload.try_run_inline()
     {
-        return (None, Some(permit));
+        return Place::Here { _permit: Some(permit) };
     }
-    (Some(offload.clone()), None)
+    Place::Offloaded
 }
 
 /// Returns the metric label for a method. Unknown methods share one label, because clients can send any text.

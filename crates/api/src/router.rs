@@ -8,6 +8,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use hyper::StatusCode;
+use quartermaster_core::domain::state::State;
 use smallvec::SmallVec;
 use utoipa::ToSchema;
 
@@ -21,6 +22,20 @@ pub type Result<T = Response> = std::result::Result<T, ApiError>;
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Result> + Send + 'a>>;
 /// The values of a route's path parameters. No route has more than two, so the list does not allocate.
 pub type PathParams = SmallVec<[String; 2]>;
+
+/// Maximum number of rows that a quick request may list. They cost about as much as 200 usage reports.
+pub(super) const MAX_QUICK_ROWS: usize = 50;
+
+/// The amount of work that a request with a short body takes, which decides where it runs.
+#[derive(Debug, Clone, Copy)]
+pub enum Effort {
+    /// The work cannot grow with the slaves, pools or sessions. The request runs on the thread that received it.
+    Quick,
+    /// The response lists as many rows as this function returns. The request is quick up to [`MAX_QUICK_ROWS`].
+    Rows(fn(&State) -> usize),
+    /// The request runs on the runtime for [slow requests](super::offload).
+    Slow,
+}
 
 /// A function that handles a request.
 #[derive(Clone, Copy)]
@@ -45,10 +60,7 @@ pub struct Route {
     pub path: &'static str,
     pub needs: Needs,
     pub handler: Handler,
-    /// True if handling a request with a short body costs no more than processing a few usage reports. Such a request
-    /// runs on the thread that received it, without a timeout, so everything that the handler awaits must have its own
-    /// deadline.
-    pub is_quick: bool,
+    pub effort: Effort,
     /// True for streams and long polls, which get an extended deadline.
     pub is_long: bool,
     /// True if the resource is versioned: responses have an `ETag`, and writes accept `If-Match`.
@@ -192,7 +204,7 @@ impl Route {
             path,
             needs,
             handler,
-            is_quick: false,
+            effort: Effort::Slow,
             is_long: false,
             is_versioned: false,
             is_read_only: false,
@@ -206,7 +218,11 @@ impl Route {
     }
 
     pub(super) const fn quick(self) -> Route {
-        Route { is_quick: true, ..self }
+        Route { effort: Effort::Quick, ..self }
+    }
+
+    pub(super) const fn quick_with_few(self, rows: fn(&State) -> usize) -> Route {
+        Route { effort: Effort::Rows(rows), ..self }
     }
 
     pub(super) const fn for_lapsed(self) -> Route {

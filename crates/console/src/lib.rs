@@ -74,10 +74,7 @@ impl Console {
         let method = ["GET", "POST"].into_iter().find(|method| request.head.method == *method).unwrap_or("other");
 
         let work = Box::pin(self.clone().respond(request));
-        let mut response = match &self.cx.offload {
-            Some(offload) => offload.run(work).await,
-            None => work.await,
-        };
+        let mut response = self.cx.offload.run(work).await;
 
         let kind = Kind { dialect: "console", route: "/ui", method, code: response.status.as_u16() };
         self.cx.request_metrics.record_request(kind, started.elapsed());

@@ -268,8 +268,8 @@ async fn slow_requests_are_offloaded_and_a_report_is_not() {
     let (runtime, free) = busy();
     let Cluster { in_memory, context } = Cluster::new();
     let mut context = Arc::into_inner(context).expect("nobody else holds it");
-    let offload = Offload::new(runtime.handle().clone());
-    context.offload = Some(offload.clone());
+    let offload = Offload::new(runtime.handle().clone(), 1);
+    context.offload = offload.clone();
     let cluster = Cluster { in_memory, context: Arc::new(context) };
     // Like a real client, this sends a `Content-Length` unless the body is streamed.
     let ask = |method: &'static str, path: &'static str, body: String, length: Option<usize>| {
@@ -295,7 +295,7 @@ async fn slow_requests_are_offloaded_and_a_report_is_not() {
     for (method, path, body, length, waits) in [
         ("GET", "/api/v1/slaves/S", String::new(), Some(0), false),
         ("GET", "/api/v1/slaves", String::new(), Some(0), true),
-        ("GET", "/_license", String::new(), Some(0), true),
+        ("GET", "/services/licenser/pools", String::new(), Some(0), true),
         ("POST", usage, longer, Some(lengths[0]), false),
         ("POST", usage, long, Some(lengths[1]), true),
         ("POST", usage, report(5, 0), None, true),

@@ -52,6 +52,7 @@ mod sources;
 mod splunk;
 mod splunk_slaves;
 mod statements;
+mod threads;
 mod tokens;
 mod top;
 mod transcripts;

@@ -18,15 +18,14 @@ const TIMES: &[&str] = &["master_timeout", "timeout"];
 const TRIAL: &[&str] = &["acknowledge", "master_timeout", "timeout", "type"];
 
 const fn root(method: &'static str) -> Route {
-    sync_route(method, "/", READ, handlers::root).permission("cluster:monitor/main")
+    sync_route(method, "/", READ, handlers::root).quick().permission("cluster:monitor/main")
 }
 
 const fn get(path: &'static str) -> Route {
-    sync_route("GET", path, READ, handlers::get).permission("cluster:monitor/xpack/license/get").vendor_query(&[
-        "accept_enterprise",
-        "local",
-        "master_timeout",
-    ])
+    sync_route("GET", path, READ, handlers::get)
+        .quick()
+        .permission("cluster:monitor/xpack/license/get")
+        .vendor_query(&["accept_enterprise", "local", "master_timeout"])
 }
 
 const fn put(method: &'static str, path: &'static str) -> Route {
@@ -55,6 +54,7 @@ const fn start_trial(path: &'static str) -> Route {
 
 const fn nodes_info(path: &'static str) -> Route {
     sync_route("GET", path, READ, nodes::nodes)
+        .quick()
         .permission("cluster:monitor/nodes/info")
         .vendor_query(&["flat_settings", "timeout"])
 }
@@ -75,16 +75,17 @@ pub static ROUTES: [Route; 23] = [
     start_basic("/_xpack/license/start_basic"),
     start_trial("/_xpack/license/start_trial"),
     sync_route("GET", "/_license/basic_status", WRITE, handlers::basic_status)
+        .quick()
         .permission("cluster:admin/xpack/license/basic_status"),
     sync_route("GET", "/_license/trial_status", WRITE, handlers::trial_status)
+        .quick()
         .permission("cluster:admin/xpack/license/trial_status"),
     start_basic("/_license/start_basic"),
     start_trial("/_license/start_trial"),
-    sync_route("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").vendor_query(&[
-        "accept_enterprise",
-        "categories",
-        "master_timeout",
-    ]),
+    sync_route("GET", "/_xpack", READ, handlers::xpack)
+        .quick()
+        .permission("cluster:monitor/xpack/info")
+        .vendor_query(&["accept_enterprise", "categories", "master_timeout"]),
     nodes_info("/_nodes"),
     nodes_info("/_nodes/_all/http"),
     nodes_info("/_nodes/http"),

@@ -38,6 +38,7 @@ static OPTIONS: Route =
 impl Dialect for Native {
     const NAME: &'static str = "native";
     const PREFIXES: &'static [&'static str] = &["api"];
+    const HAS_OWN_DEADLINES: bool = true;
     const OPTIONS: Option<&'static Route> = Some(&OPTIONS);
 
     fn router() -> &'static Router {

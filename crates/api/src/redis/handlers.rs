@@ -18,7 +18,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::signing::{LicenseError, json};
-use quartermaster_replica::{Unavailable, View, metrics};
+use quartermaster_replica::metrics;
 use serde_json::{Value, json};
 
 use crate::Call;
@@ -31,6 +31,8 @@ use crate::router::Result;
 const MAX_NUMBER: u64 = u32::MAX as u64;
 /// Maximum body size on endpoints that take none.
 const MAX_STRAY_BYTES: usize = 8 << 10;
+/// Maximum number of slaves whose levels a quick request adds up.
+const MAX_QUICK_SLAVES: usize = 500;
 
 /// Replaces the license in force, and counts the result in the metrics.
 pub(super) async fn put(call: &mut Call) -> Result {
@@ -80,11 +82,13 @@ impl ReportedUsage {
     }
 }
 
-/// Like [`ReportedUsage::from_state`], but on a thread for blocking work, because there may be many slaves.
-async fn in_use(view: &View) -> Result<ReportedUsage> {
-    let state = view.state.clone();
-    let result = tokio::task::spawn_blocking(move || ReportedUsage::from_state(&state)).await;
-    result.map_err(|error| Unavailable::NotServing(format!("cannot count shards: {error}")).into())
+/// Like [`ReportedUsage::from_state`], but on the runtime for slow requests if many slaves report levels.
+async fn in_use(call: &Call) -> ReportedUsage {
+    let state = Arc::clone(&call.view().state);
+    if state.usage.slaves_with_gauges.len() <= MAX_QUICK_SLAVES {
+        return ReportedUsage::from_state(&state);
+    }
+    call.cx.offload.run(async move { ReportedUsage::from_state(&state) }).await
 }
 
 pub(super) async fn get(call: &mut Call) -> Result {
@@ -92,7 +96,7 @@ pub(super) async fn get(call: &mut Call) -> Result {
     let state = &call.view().state;
     let license = in_force::in_force(state, Format::Redis);
     let license = license.ok_or(ApiError::NotFound { what: "license", name: String::new() })?;
-    let in_use = in_use(call.view()).await?;
+    let in_use = in_use(call).await;
     Ok(Response::ok(&render(license, state, &in_use)).with("cache-control", "no-store"))
 }
 
@@ -143,7 +147,7 @@ async fn replace(call: &mut Call) -> Result {
         return Err(LicenseError::Unreadable("the license is for another product".to_owned()).into());
     }
 
-    let in_use = in_use(call.view()).await?.levels(&license);
+    let in_use = in_use(call).await.levels(&license);
     // This API has no step in which the client confirms a change, so every change counts as acknowledged.
     let request = ReplaceLicense { license: Box::new(license), acknowledged: true, in_use };
     match call.submit(Command::ReplaceLicense(request), &body).await {

@@ -21,7 +21,9 @@ use super::{Dialect, Needs};
 pub struct Redis;
 
 const fn get(path: &'static str) -> Route {
-    async_route("GET", path, Needs::Right(Right::View), |call| Box::pin(handlers::get(call))).permission("view_license")
+    async_route("GET", path, Needs::Right(Right::View), |call| Box::pin(handlers::get(call)))
+        .quick()
+        .permission("view_license")
 }
 
 const fn put(path: &'static str) -> Route {

@@ -12,7 +12,7 @@ use super::handlers;
 use crate::Needs;
 use crate::error::BadRequest;
 use crate::request::Head;
-use crate::router::{Route, Router, async_route};
+use crate::router::{Effort, Route, Router, async_route};
 
 /// The kind of entries in a collection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -376,7 +376,7 @@ const fn new_route(method: &'static str, path: &'static str, needs: Needs) -> Ro
 
 fn all_endpoints() -> Vec<Endpoint> {
     let mut endpoints = vec![Endpoint {
-        route: new_route("POST", "/services/auth/login", Needs::Public),
+        route: new_route("POST", "/services/auth/login", Needs::Public).quick(),
         collection: None,
         shape: Shape::Collection,
         action: Action::Login,
@@ -469,5 +469,19 @@ fn endpoint_of(
     let mut route = new_route(method, path, needs);
     // These lists iterate over all slaves.
     route.is_long = action == Action::List && matches!(collection.kind, Kind::Slaves | Kind::Pools);
+    if !is_write {
+        route.effort = read_effort(collection.kind, action);
+    }
     Endpoint { route, collection: Some(collection), shape, action, takes }
+}
+
+/// Returns how much work it takes to read a collection, or one of its entries.
+fn read_effort(kind: Kind, action: Action) -> Effort {
+    match (kind, action) {
+        // Even a single pool lists the slaves that used it, and a single message is found among those of all pools.
+        (Kind::Pools | Kind::Messages, _) | (Kind::Slaves | Kind::Users, Action::List) => Effort::Slow,
+        (Kind::Licenses, Action::List) => Effort::Rows(|state| state.licensing.licenses.len()),
+        (Kind::Stacks, Action::List) | (Kind::Groups, _) => Effort::Rows(|state| state.licensing.stacks.len()),
+        _ => Effort::Quick,
+    }
 }

@@ -27,7 +27,7 @@ use quartermaster_api::shedding::Load;
 use quartermaster_replica::metrics;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -85,9 +85,8 @@ impl Listener {
         let address = listener.local_addr()?;
 
         let (stop, stopping) = watch::channel(false);
-        // Batching only helps if all connections share one thread. Only such a node has an `offload` runtime, to which
-        // it moves slow work.
-        let batcher = state.context.offload.is_some().then(Arc::default);
+        // Batching only helps if all connections share one thread.
+        let batcher = (runtime.runtime_flavor() == RuntimeFlavor::CurrentThread).then(Arc::default);
         let task = runtime.spawn(run(Acceptor { state, kind, tls, stopping, batcher, backlogged_at: None }, listener));
         Ok(Listener { address, task: Some(task), stop })
     }
@@ -127,11 +126,9 @@ struct Acceptor {
 
 /// Runs the accept loop and the write batcher's tasks. If one of them ends or panics, so does this function.
 async fn run(acceptor: Acceptor, backlog: Backlog) {
-    let Some((batcher, offload)) = acceptor.batcher.clone().zip(acceptor.state.context.offload.clone()) else {
-        return accept(acceptor, backlog).await;
-    };
+    let Some(batcher) = acceptor.batcher.clone() else { return accept(acceptor, backlog).await };
 
-    let helper = offload.run(Arc::clone(&batcher).run_helper());
+    let helper = acceptor.state.context.offload.run(Arc::clone(&batcher).run_helper());
     let sender = AbortOnDropHandle::new(tokio::spawn(batcher.run()));
     tokio::select! {
         () = accept(acceptor, backlog) => {}

@@ -5,6 +5,7 @@
 //! `quartermaster_replica::metrics` declares the names of the labels.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};
@@ -89,20 +90,17 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let is_up = oidc.iter().map(|provider| (vec![&provider.settings.name], flag(provider.problem().is_none())));
     text.gauge(metrics::OIDC_PROVIDER_UP, is_up);
 
-    if let Ok(view) = &view {
-        let seat_counters = std::sync::Arc::clone(&state.seat_counters);
-        let context = std::sync::Arc::clone(&state.context);
-        let view = view.clone();
-        // This iterates over the whole state, which would block a request thread for too long.
-        let task = tokio::task::spawn_blocking(move || {
+    // The rest iterates over the whole state and all recorded series, which would block a request thread for too long.
+    let seat_counters = Arc::clone(&state.seat_counters);
+    let context = Arc::clone(&state.context);
+    let recorder = state.recorder.clone();
+    let task = tokio::task::spawn_blocking(move || {
+        if let Ok(view) = view {
             state_metrics(&mut text, view, &context, &seat_counters);
-            text
-        });
-        text = task.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?;
-    }
-
-    let recorded = state.recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default();
-    Ok(text.text() + &recorded)
+        }
+        text.text() + &recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default()
+    });
+    Ok(task.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?)
 }
 
 /// Writes the metrics that are derived from the replicated state.

@@ -20,6 +20,7 @@ mod peers_left;
 mod promotion;
 mod signals;
 mod tasks;
+mod threads;
 mod token_use;
 
 use std::fs::{File, OpenOptions};
@@ -36,7 +37,6 @@ pub use join::{JoinError, join};
 pub use peers_left::answering;
 use quartermaster_api::Context;
 use quartermaster_api::auth::oidc::Providers;
-use quartermaster_api::offload::Offload;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::engine::ledger::known_rules;
 use quartermaster_core::domain::state::FIRST_RULES;
@@ -51,6 +51,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use signals::Signal;
 use tasks::Tasks;
+pub use threads::Threads;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -62,12 +63,6 @@ use crate::http::{ListenerKind, ServerState};
 
 /// The file that a node locks while it uses the data directory.
 pub(crate) const LOCK_FILE: &str = "lock";
-/// Up to this number of cores, the replica's own thread also serves the connections: passing requests between threads
-/// would cost more in context switches than another thread gains. On two cores, two threads that handle requests, or
-/// that steal work from each other, took 10% to 28% more CPU per request and had a lower throughput.
-const FEW_CORES: usize = 2;
-/// Maximum default number of request threads.
-const MAX_REQUEST_THREADS: usize = 8;
 /// Interval at which histogram samples are moved to their buckets, so that memory does not grow between scrapes.
 const METRICS_DRAIN_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -113,28 +108,22 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     logging::start(&config.log, config.log_format).map_err(NodeError::Logging)?;
     let _lock = lock(&config.data_dir)?;
 
-    let threads = config.request_threads.unwrap_or_else(request_threads);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(threads.max(1))
-        .thread_name("requests")
-        .enable_all()
-        .build()
-        .map_err(NodeError::Io)?;
+    let threads = Threads::start(config.request_threads).map_err(NodeError::Io)?;
+    let runtime = threads.slow_runtime();
     let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::Io)?;
 
     let promotes_itself = form.is_some();
     if let Some(form) = form {
         let Some(formed) = runtime.block_on(signals.unless_stopped(with_probes(config, form))) else {
             // A normal shutdown would wait for pending name lookups.
-            runtime.shutdown_background();
+            threads.stop(Duration::ZERO);
             return Ok(());
         };
         formed?;
     }
 
-    let readers = if threads == 0 { Readers::SameThread } else { Readers::OtherThreads };
-    let result = runtime.block_on(serve(config, readers, signals, promotes_itself));
-    runtime.shutdown_timeout(config.drain_timeout);
+    let result = runtime.block_on(serve(config, &threads, signals, promotes_itself));
+    threads.stop(config.drain_timeout);
     Ok(result?)
 }
 
@@ -156,14 +145,6 @@ pub(crate) fn bind_async(address: SocketAddr) -> Result<tokio::net::TcpListener,
     Ok(tokio::net::TcpListener::from_std(listener)?)
 }
 
-/// Returns the default number of request threads, leaving one core to the replica. 0 means the replica's own thread.
-fn request_threads() -> usize {
-    match std::thread::available_parallelism().map_or(1, usize::from) {
-        ..=FEW_CORES => 0,
-        cores => (cores - 1).min(MAX_REQUEST_THREADS),
-    }
-}
-
 /// Locks the data directory against other processes until the returned file is closed.
 pub fn lock(data_dir: &Path) -> Result<File, NodeError> {
     let path = data_dir.join(LOCK_FILE);
@@ -182,15 +163,13 @@ fn lock_file(data_dir: &Path, file: File) -> Result<File, NodeError> {
     }
 }
 
-/// Runs the node. With [`Readers::SameThread`], the replica's own thread serves the connections, and this runtime only
-/// runs requests that may take long.
+/// Runs the node. Its background tasks share the runtime for slow requests.
 async fn serve(
     config: &NodeConfig,
-    readers: Readers,
+    threads: &Threads,
     mut signals: signals::Signals,
     promotes_itself: bool,
 ) -> Result<(), NodeError> {
-    let shares_thread = readers == Readers::SameThread;
     let recorder = Recorder::install().map_err(|error| NodeError::Telemetry(error.into()))?;
     let file = NodeFile::read(&config.data_dir)?;
     // Refuse to start if the cluster has been upgraded to a rules version (the version of its logic) that this build
@@ -199,13 +178,13 @@ async fn serve(
     let certificates = Arc::new(Certificates::load(config, file.node)?);
 
     let peers = bind(config.peer_listen)?;
-    let cluster = Cluster::start(options(config, &file, &certificates, readers), peers)?;
-    let api_runtime = if shares_thread { cluster.runtime().clone() } else { Handle::current() };
+    let cluster = Cluster::start(options(config, &file, &certificates, threads.readers()), peers)?;
+    let replica_runtime = cluster.runtime().clone();
     let replica = Replica::Cluster(cluster);
     let phase = replica.phase();
 
     let mut context = Context::new(replica.clone(), quartermaster_api::Limits::default());
-    context.offload = shares_thread.then(|| Offload::new(Handle::current()));
+    context.offload = threads.offload();
     context.oidc = Providers::new(&config.oidc);
     context.signer = Some(certificates.signer.clone());
     let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
@@ -217,7 +196,7 @@ async fn serve(
         config.manual,
     );
 
-    let mut listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
+    let mut listeners = match listen(config, &state, certificates.clients.as_ref(), threads, &replica_runtime).await {
         Ok(listeners) => listeners,
         Err(error) => {
             replica.stop().await;
@@ -226,7 +205,8 @@ async fn serve(
     };
     tracing::info!(
         node = file.node, name = file.name, cluster = file.cluster, api = %config.listen, peers = %config.peer_listen,
-        metrics = %config.metrics_listen, "listening for connections"
+        metrics = %config.metrics_listen, request_threads = threads.count(),
+        "listening for connections"
     );
     notify_ready();
 
@@ -412,14 +392,17 @@ async fn listen(
     config: &NodeConfig,
     state: &Arc<ServerState>,
     tls: Option<&Tls>,
-    api_runtime: &Handle,
+    threads: &Threads,
+    replica_runtime: &Handle,
 ) -> Result<Vec<Listener>, NodeError> {
     let mut listeners = Vec::new();
+    let runtime = threads.api_runtime(replica_runtime);
     for address in std::iter::once(&config.listen).chain(&config.extra_listen) {
-        listeners.push(start_listener(state, ListenerKind::Api, *address, tls.cloned(), api_runtime).await?);
+        listeners.push(start_listener(state, ListenerKind::Api, *address, tls.cloned(), runtime).await?);
     }
 
-    let metrics = start_listener(state, ListenerKind::Metrics, config.metrics_listen, None, &Handle::current()).await?;
+    let runtime = threads.metrics_runtime();
+    let metrics = start_listener(state, ListenerKind::Metrics, config.metrics_listen, None, runtime).await?;
     listeners.push(metrics);
     Ok(listeners)
 }

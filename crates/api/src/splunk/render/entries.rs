@@ -57,7 +57,8 @@ pub(in crate::splunk) struct RenderContext<'a> {
     pub(in crate::splunk) state: &'a State,
     /// The collection.
     pub(in crate::splunk) collection: &'static Collection,
-    /// The sum of the quotas of each stack's pools, without those whose quota is `MAX`.
+    /// The sum of the quotas of each stack's pools, without those whose quota is `MAX`. It is empty unless the
+    /// collection is that of the pools, so that the cost of the others does not grow with them.
     pub(in crate::splunk) allocated_by_stack: Map<Name, u64>,
     /// The id under which the license master appears in the list of slaves.
     pub(in crate::splunk) master: Name,
@@ -91,7 +92,7 @@ impl<'a> RenderContext<'a> {
         RenderContext {
             state,
             collection,
-            allocated_by_stack: pool::sized_sums(state),
+            allocated_by_stack: if collection.kind == Kind::Pools { pool::sized_sums(state) } else { Map::new() },
             master: slave::master_id(state),
             caller,
             bound_slave: caller.slave.as_ref().and_then(|slave| state.slaves.get(slave)),

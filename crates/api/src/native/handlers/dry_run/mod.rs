@@ -45,12 +45,8 @@ pub(in crate::native) async fn respond(call: &mut Call) -> Result {
 
     let head = Arc::clone(&call.head);
     let compare = async move { json!(differences(head.preview.get().map(AsRef::as_ref))) };
-    // The comparison visits all pools, which is too slow for the replica's thread, where quick routes run.
-    let added = match &call.cx.offload {
-        Some(offload) => offload.run(compare).await,
-        None => compare.await,
-    };
-    Ok(with_fields(response, added))
+    // The comparison visits all pools, which is too slow for the threads on which quick routes run.
+    Ok(with_fields(response, call.cx.offload.run(compare).await))
 }
 
 /// Merges fields into a response that is empty or a JSON object. A stream is returned unchanged.

@@ -39,10 +39,8 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
 
     // The empty prefix selects all patterns.
     let patterns = state.pools.patterns.within("").take(MAX_QUICK_ITEMS).count();
-    if slaves.len() + state.pools.by_name.len() + patterns > MAX_QUICK_ITEMS
-        && let Some(offload) = call.cx.offload.clone()
-    {
-        return Ok(offload.run(async move { respond(&state, &user, slaves, now) }).await);
+    if slaves.len() + state.pools.by_name.len() + patterns > MAX_QUICK_ITEMS {
+        return Ok(call.cx.offload.run(async move { respond(&state, &user, slaves, now) }).await);
     }
     Ok(respond(&state, &user, slaves, now))
 }
