@@ -9,6 +9,7 @@ authentication. Both sides sync before they acknowledge.
 
 `scripts/bench cross-check` repeats the main rows with wrk and h2load.
 `scripts/bench failover` measures how long both systems take to replace a killed or frozen leader.
+`scripts/bench threads` compares a node that has request threads with one that has none.
 `scripts/bench vendors` measures the CPU time of the requests of the five vendors' APIs.
 """
 

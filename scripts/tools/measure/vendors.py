@@ -18,8 +18,8 @@ from typing import Any
 
 from testkit.checks import expect, say
 from testkit.client import PASSWORD, Client
-from testkit.cluster import start_cluster
-from testkit.node import Node, current_binary, version
+from testkit.cluster import Member, start_cluster
+from testkit.node import current_binary, version
 from testkit.tool import run_main, temp_dir
 from testkit.web import basic_auth
 
@@ -43,7 +43,7 @@ LICENSES: dict[str, dict[str, Any]] = {
 class Site:
     """A node with `slaves` slaves, and a connection to it."""
 
-    def __init__(self, node: Node, slaves: int) -> None:
+    def __init__(self, node: Member, slaves: int) -> None:
         self.node = node
         self.slaves = slaves
         self.connection = http.client.HTTPConnection(node.ip, node.api_port, timeout=60)
@@ -117,8 +117,8 @@ def fill(client: Client, slaves: int) -> None:
 
 
 @contextlib.contextmanager
-def start_site(binary: Path, slaves: int) -> Iterator[Site]:
-    with temp_dir() as folder, start_cluster(folder, 1, binary=binary, is_benchmark=True) as cluster:
+def start_site(binary: Path, slaves: int, *flags: object) -> Iterator[Site]:
+    with temp_dir() as folder, start_cluster(folder, 1, binary=binary, flags=flags, is_benchmark=True) as cluster:
         fill(cluster.client(), slaves)
         yield Site(cluster.members[0], slaves)
 
