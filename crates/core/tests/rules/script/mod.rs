@@ -21,7 +21,7 @@ use quartermaster_core::domain::name::{Name, Set, hex};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::pool;
 use quartermaster_core::projection::slave;
@@ -29,6 +29,7 @@ use quartermaster_core::projection::stack::groups;
 use quartermaster_core::projection::status::messages;
 use quartermaster_core::projection::usage;
 use quartermaster_testkit::invariants;
+use quartermaster_testkit::recording::Exchange;
 use quartermaster_testkit::world::{DAY_MS, World, issuer, license};
 
 pub(crate) struct Script {
@@ -36,13 +37,15 @@ pub(crate) struct Script {
     /// The last intents, so that they can be proposed again.
     last: Vec<quartermaster_core::domain::command::Intent>,
     tokens: u8,
+    /// The commands so far whose output the script shows.
+    pub(crate) exchanges: Vec<Exchange>,
 }
 
 type Output = Result<String, Box<dyn Error>>;
 
 impl Script {
-    pub(crate) fn new() -> Script {
-        Script { world: World::under(FIRST_RULES), last: Vec::new(), tokens: 0 }
+    pub(crate) fn under(rules: u32) -> Script {
+        Script { world: World::under(rules), last: Vec::new(), tokens: 0, exchanges: Vec::new() }
     }
 
     fn ask(&mut self, context: &Context, key: Option<&str>, command: Command) -> Output {
@@ -435,7 +438,13 @@ impl Runner for Script {
             }
         };
         args.reject_next()?;
-        output
+
+        let output = output?;
+        if !context.silent {
+            let prefix = context.prefix.as_ref().map(|user| format!("{user}: ")).unwrap_or_default();
+            self.exchanges.push(Exchange { request: format!("{prefix}{command}"), response: output.clone() });
+        }
+        Ok(output)
     }
 }
 
