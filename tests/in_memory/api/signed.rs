@@ -8,7 +8,6 @@ use hyper::HeaderMap;
 use quartermaster_api::router::Route;
 use quartermaster_api::{Needs, elastic, redis};
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -26,9 +25,14 @@ fn rsa() -> SigningKey {
 /// `REDIS({…})` a text block as a JSON string holds it, `REDIS_ONE_LINE({…})` the same with two characters for a line
 /// end.
 pub(super) fn filled(text: &str) -> String {
-    let public = || rsa().public().expect("has a public half");
-    let mut text =
-        text.replace("RSA_PUBLIC_KEY", &public().to_pem().replace('\n', "\\n")).replace("RSA_KEY_ID", &public().id());
+    // Reading the RSA key takes longer than most requests.
+    let mut text = text.to_owned();
+    if text.contains("RSA_") {
+        let public = rsa().public().expect("has a public half");
+        text =
+            text.replace("RSA_PUBLIC_KEY", &public.to_pem().replace('\n', "\\n")).replace("RSA_KEY_ID", &public.id());
+    }
+
     for (word, write) in [
         ("ELASTIC({", elastic_license as fn(&str) -> String),
         ("REDIS({", |claims: &str| redis_license(claims).replace('\n', "\\n")),
@@ -156,7 +160,7 @@ fn every_documented_status_code_is_shown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_license_is_404_and_too_long_a_body_is_413() {
     // This cluster has not granted itself the basic license.
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     assert_eq!(ask(&cluster, "GET", "/_license", "").await, (404, "{}".to_owned()));
     assert_eq!(ask(&cluster, "GET", "/v1/license", "").await.0, 404);
     let huge = format!("{{\"license\":\"{}\"}}", "A".repeat(300_000));
@@ -179,7 +183,7 @@ async fn ask(cluster: &Cluster, method: &str, target: &str, body: &str) -> (u16,
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_bodies_cause_no_5xx_and_change_nothing() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     cluster.begin();
     let (_, before) = ask(&cluster, "GET", "/_license", "").await;
     let deep = format!("{{\"license\":{}", "[".repeat(100_000));
@@ -232,7 +236,7 @@ async fn hostile_bodies_cause_no_5xx_and_change_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_documented_license_type_round_trips() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let trust = filled(r#"{"public_key": "RSA_PUBLIC_KEY", "label": "issuer"}"#);
     assert_eq!(ask(&cluster, "POST", "/api/v1/keys", &trust).await.0, 201);
     for kind in ["missing", "trial", "basic", "standard", "dev", "silver", "gold", "platinum", "enterprise"] {
@@ -250,7 +254,7 @@ async fn every_documented_license_type_round_trips() {
 /// A license with an invalid signature gets a 400 before its terms are examined.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forged_license_is_400_before_it_is_406() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let trust = serde_json::json!({"public_key": super::transcripts::public_key(), "label": "issuer"}).to_string();
     assert_eq!(ask(&cluster, "POST", "/api/v1/keys", &trust).await.0, 201);
     let claims = r#"{"id":"r","shards_limit":1,"cluster_name":"another","activation_date":"2020-01-01T00:00:00Z","expiration_date":"2021-01-01T00:00:00Z","issued":"2020-01-01T00:00:00Z"}"#;
@@ -268,7 +272,7 @@ async fn a_forged_license_is_400_before_it_is_406() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expired_license_can_be_read_and_renewed() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let trust = filled(r#"{"public_key": "RSA_PUBLIC_KEY", "label": "issuer"}"#);
     assert_eq!(ask(&cluster, "POST", "/api/v1/keys", &trust).await.0, 201);
     let license = |uid: &str, expiry: u64| {
@@ -289,7 +293,7 @@ async fn an_expired_license_can_be_read_and_renewed() {
 /// The documentation's example for curl sends the document as a string.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_json_string_that_holds_a_license_is_read() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let trust = filled(r#"{"public_key": "RSA_PUBLIC_KEY", "label": "issuer"}"#);
     assert_eq!(ask(&cluster, "POST", "/api/v1/keys", &trust).await.0, 201);
     let license = filled(

@@ -1,4 +1,5 @@
-//! Golden transcripts: a request, then its reply, byte for byte. `UPDATE=1` rewrites them; the diff is the review.
+//! Golden transcripts: a request, then its reply, byte for byte. They are
+//! [recordings](quartermaster_testkit::recording), so `UPDATE=1` rewrites them; the diff is the review.
 //!
 //! A file runs against one fresh cluster. Blocks end with `===`, and have their request above `---`. A line
 //! `@ TIME` before a request sets the clock, `@ newest rules` upgrades the cluster, and `# ` begins a comment.
@@ -10,17 +11,17 @@
 //! `SIGNED(FORMAT CLAIM; CLAIM)` for a document of another format.
 
 use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::FORMATS;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_testkit::recording::{Exchange, Playback, check_directory};
 
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};
 
@@ -29,53 +30,36 @@ const ISSUER: &str = include_str!("transcripts/issuer.pem");
 #[test]
 fn every_transcript_still_reads_the_same() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts");
-    let entries = |folder: &Path| -> Vec<PathBuf> {
-        std::fs::read_dir(folder).expect("is there").map(|entry| entry.expect("reads").path()).collect()
-    };
-    let dialects: Vec<_> = entries(&folder).into_iter().filter(|path| path.is_dir()).collect();
-    let mut files: Vec<_> = dialects.iter().flat_map(|folder| entries(folder)).collect();
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "http"));
-    files.sort();
-    for dialect in &dialects {
-        assert!(files.iter().any(|file| file.starts_with(dialect)), "{} has no transcripts", dialect.display());
-    }
+    let entries = std::fs::read_dir(folder).expect("is there").map(|entry| entry.expect("reads").path());
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("starts");
-    for file in files {
-        runtime.block_on(check(&file));
+
+    let mut problems = Vec::new();
+    for dialect in entries.filter(|path| path.is_dir()) {
+        problems.extend(check_directory(&dialect, |rules, text| {
+            let cluster = Cluster::under(rules);
+            if dialect.ends_with("elastic") {
+                cluster.begin();
+            }
+            runtime.block_on(play(cluster, text))
+        }));
     }
+    assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-async fn check(file: &Path) {
-    let expected = std::fs::read_to_string(file).expect("is text");
-    let mut player = Player { cluster: Cluster::under(FIRST_RULES), token: String::new(), functions: Vec::new() };
-    if file.parent().is_some_and(|folder| folder.ends_with("elastic")) {
-        player.cluster.begin();
+async fn play(cluster: Cluster, transcript: &str) -> Playback {
+    let mut player = Player { cluster, token: String::new(), functions: Vec::new(), exchanges: Vec::new() };
+    let mut text = String::new();
+    for block in transcript.split_inclusive("===\n") {
+        text.push_str(&player.play(block.strip_suffix("===\n").unwrap_or(block)).await);
     }
-    let mut actual = String::new();
-    for block in expected.split_inclusive("===\n") {
-        actual.push_str(&player.play(block.strip_suffix("===\n").unwrap_or(block)).await);
-    }
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(file, &actual).expect("can be written");
-        return;
-    }
-    if expected != actual {
-        let at = expected.lines().zip(actual.lines()).position(|(expected, actual)| expected != actual).unwrap_or(0);
-        let near = |text: &str| text.lines().skip(at.saturating_sub(3)).take(8).collect::<Vec<_>>().join("\n");
-        panic!(
-            "{} differs at line {}:\n--- wanted\n{}\n--- found\n{}",
-            file.display(),
-            at + 1,
-            near(&expected),
-            near(&actual)
-        );
-    }
+    Playback { text, exchanges: player.exchanges }
 }
 
 struct Player {
     cluster: Cluster,
     token: String,
     functions: Vec<String>,
+    exchanges: Vec<Exchange>,
 }
 
 impl Player {
@@ -94,7 +78,8 @@ impl Player {
                 self.cluster.in_memory.set_time(stamp(u64::try_from(time).expect("is after 1970")));
             }
         }
-        let (method, target) = lines.next().and_then(|line| line.split_once(' ')).expect("begins with METHOD TARGET");
+        let request_line = lines.next().unwrap_or_default();
+        let (method, target) = request_line.split_once(' ').expect("begins with METHOD TARGET");
         let target = self.filled(target);
         let mut headers = HeaderMap::new();
         for line in lines.by_ref().take_while(|line| !line.is_empty()) {
@@ -124,13 +109,16 @@ impl Player {
             let created = matches!(response.status.as_u16(), 201 | 202);
             assert_eq!(preview, if created { 200 } else { response.status.as_u16() }, "{method} {target}: {text}");
         }
-        let mut head = format!("{request}---\n{}\n", response.status.as_u16());
+        let mut head = format!("{}\n", response.status.as_u16());
         // The record's number is not part of any dialect, and upgrade.rs tests it.
         for (name, value) in response.headers.iter().filter(|(name, _)| *name != "quartermaster-record") {
             writeln!(head, "{name}: {}", value.to_str().expect("is text")).expect("a string takes it");
         }
         let head = self.without_random_parts(&head);
-        format!("{head}\n{}===\n", with_line_end(self.without_random_parts(&text)))
+        let response = format!("{head}\n{}", with_line_end(self.without_random_parts(&text)));
+        let block = format!("{request}---\n{response}===\n");
+        self.exchanges.push(Exchange { request: request_line.to_owned(), response });
+        block
     }
 
     /// Sends a write of our own API as a dry run, in both ways, and checks that it changed nothing. Returns the status,
