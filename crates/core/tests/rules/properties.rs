@@ -5,20 +5,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::Index;
 use proptest::strategy::ValueTree as _;
-use quartermaster_core::domain::command::Class;
+use quartermaster_core::domain::command::{Class, Command};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::{FIRST_RULES, Heads};
+use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::Loader;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection;
 use quartermaster_core::projection::usage::UsageHistory;
-use quartermaster_testkit::history::{Step, run, step};
+use quartermaster_testkit::history::{Step, Who, run, step};
 use quartermaster_testkit::world::{World, decode_batch};
 
 fn load(mut bytes: &[u8]) -> Ledger {
@@ -31,8 +32,35 @@ fn load(mut bytes: &[u8]) -> Ledger {
     Ledger { state: loader.finish().expect("all chunks are there") }
 }
 
-pub(crate) fn check_history(steps: &[Step]) {
-    let (world, halfway) = run(FIRST_RULES, steps);
+/// The rules under which a history begins, and the upgrades within it.
+#[derive(Debug, Clone)]
+pub(crate) struct Versions {
+    first: u32,
+    /// Where each upgrade is among the intents of the history, and the rules that it adopts.
+    upgrades: Vec<(Index, u32)>,
+}
+
+/// Generates any versions, but most often the newest, which users run, and the first, which differ most from them.
+pub(crate) fn versions() -> impl Strategy<Value = Versions> {
+    let first = prop_oneof![Just(NEWEST_RULES), Just(FIRST_RULES), FIRST_RULES..NEWEST_RULES];
+    let target = prop_oneof![Just(NEWEST_RULES), FIRST_RULES..NEWEST_RULES];
+    (first, vec((any::<Index>(), target), 0..4)).prop_map(|(first, upgrades)| Versions { first, upgrades })
+}
+
+/// Adds the upgrades to a history, and checks the result.
+pub(crate) fn check_history_with(versions: &Versions, mut steps: Vec<Step>) {
+    for (position, rules) in &versions.upgrades {
+        // An upgrade shares its batch with other intents, so the rules can change in the middle of a log entry.
+        let gaps = |(number, step): (usize, &Step)| (0..=step.intents.len()).map(move |gap| (number, gap));
+        let gaps: Vec<_> = steps.iter().enumerate().flat_map(gaps).collect();
+        let (number, gap) = *position.get(&gaps);
+        steps[number].intents.insert(gap, (Who::System, None, Command::UpgradeRules { rules: *rules }));
+    }
+    check_history(versions.first, &steps);
+}
+
+pub(crate) fn check_history(rules: u32, steps: &[Step]) {
+    let (world, halfway) = run(rules, steps);
     let digest = world.ledger.state_digest();
 
     let mut second = Ledger::new();
@@ -141,16 +169,19 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_history_is_the_same_on_every_node_and_after_every_restart(steps in vec(step(), 1..60)) {
-        check_history(&steps);
+    fn any_history_is_the_same_on_every_node_and_after_every_restart(
+        versions in versions(),
+        steps in vec(step(), 1..60),
+    ) {
+        check_history_with(&versions, steps);
     }
 
     #[test]
     fn bytes_that_are_no_batch_are_an_error_and_never_a_panic(bytes in vec(any::<u8>(), 0..300), cut in 0_usize..200) {
         prop_assert!(bytes.first() == Some(&1) || decode_batch(&bytes).is_err());
         drop(decode_batch(&bytes));
-        let world = World::under(FIRST_RULES);
-        let batch = &world.batches[1];
+        let world = World::new();
+        let batch = world.batches.last().expect("there is a batch");
         let cut = cut.min(batch.len() - 1);
         drop(decode_batch(&batch[..cut]));
         prop_assert!(Ledger::new().replay(bytes::Bytes::from(bytes)).is_err());
@@ -207,8 +238,9 @@ fn histories_reach_every_event_and_most_refusals() {
         }
 
         let steps = vec(step(), 1..60).new_tree(&mut runner).expect("a history is made").current();
-        let (world, _) = run(FIRST_RULES, &steps);
-        for stored in &world.journal {
+        // The histories have too few epochs to close one under the newest rules.
+        let worlds = [FIRST_RULES, NEWEST_RULES].map(|rules| run(rules, &steps).0);
+        for stored in worlds.iter().flat_map(|world| &world.journal) {
             let outcome = Record::decode(&stored.bytes).expect("the journal holds records").outcome;
             match &outcome {
                 Outcome::Done(_) | Outcome::Counted(_) => {

@@ -11,15 +11,15 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection;
+use quartermaster_testkit::history::run;
 use quartermaster_testkit::history::seats::history;
-use quartermaster_testkit::history::{Step, Who, run};
 use quartermaster_testkit::world::World;
 
 use crate::borrowed_seats::site_bound;
-use crate::properties::check_history;
+use crate::properties::{check_history, check_history_with, versions};
 
 /// The names of an event for the test that histories reach every event.
 pub(crate) fn event_names(event: &SeatEvent, kind: CommandKind) -> Vec<String> {
@@ -33,15 +33,13 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_history_of_seats_keeps_the_invariants_property(steps in history()) {
-        check_history(&steps);
+    fn any_history_of_seats_keeps_the_invariants_property(versions in versions(), steps in history()) {
+        check_history_with(&versions, steps);
     }
 
     #[test]
     fn any_history_of_seats_with_outages_keeps_the_invariants_property(steps in history()) {
-        let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
-        let upgraded = [steps[..1].to_vec(), vec![Step { clock: 0, intents, again: false }], steps[1..].to_vec()];
-        check_history(&upgraded.concat());
+        check_history(NEWEST_RULES, &steps);
     }
 
     #[test]
@@ -51,9 +49,7 @@ proptest! {
                 license.terms.push(site_bound());
             }
         }
-        let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
-        steps.insert(0, Step { clock: 0, intents, again: false });
-        check_history(&steps);
+        check_history(NEWEST_RULES, &steps);
     }
 }
 
@@ -100,7 +96,7 @@ fn histories_of_seats_reach_every_event() {
         }
 
         let steps = history().new_tree(&mut runner).expect("a history is made").current();
-        let (world, _) = run(FIRST_RULES, &steps);
+        let (world, _) = run(NEWEST_RULES, &steps);
         for stored in &world.journal {
             let Record { outcome, kind, .. } = Record::decode(&stored.bytes).expect("the journal holds records");
             match outcome {
