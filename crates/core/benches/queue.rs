@@ -13,8 +13,7 @@ use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, DEFAULT_QUEUE_ENTRY_MS, Principal};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
-use quartermaster_testkit::world::{World, seats, system};
+use quartermaster_testkit::world::{World, seats};
 
 const SIM: Name = Name::new_inline("sim");
 const EVERYBODY: Principal = Principal::Group(Name::new_inline("everybody"));
@@ -36,8 +35,7 @@ struct Queue {
 
 impl Queue {
     fn new(users: usize) -> Queue {
-        let mut world = World::under(FIRST_RULES);
-        world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+        let mut world = World::new();
         let mut queue = Queue { world, users: (0..users).map(|number| format!("user-{number}").into()).collect() };
 
         queue

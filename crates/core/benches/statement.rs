@@ -7,15 +7,14 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::projection::accounting::demand;
 use quartermaster_core::projection::accounting::statement::{self, Period, split};
-use quartermaster_testkit::world::{DAY_MS, START, World, stamp, system};
+use quartermaster_testkit::world::{DAY_MS, START, World, stamp};
 
 const DAYS: u64 = 365;
 const QUOTA_BYTES: u64 = 1 << 30;
@@ -29,8 +28,7 @@ fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
 
 /// Applies events directly, because reporting 3.65 million times would take much longer than what is measured.
 fn with_pools() -> State {
-    let mut world = World::licensed_under(FIRST_RULES, QUOTA_BYTES * MAX_POOLS as u64);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(QUOTA_BYTES * MAX_POOLS as u64);
     let mut state = world.ledger.state;
     while state.pools.names.len() < MAX_POOLS {
         let uid = state.pools.next;

@@ -9,7 +9,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, SeatCommand};
-use quartermaster_core::domain::state::{RULES_8, RULES_9};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_9};
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
 
 use crate::oidc::{
@@ -67,7 +67,7 @@ fn attach(user: &str, subject: &str) -> Command {
 
 #[test]
 fn an_expired_login_is_good_only_for_the_seats_that_it_asked_for() {
-    let mut world = site(RULES_9);
+    let mut world = site(NEWEST_RULES);
     let other = login(&job_with(&mut world, "42", &["42"], &[]));
     let job = login(&job_with(&mut world, "42", &["42"], &["mesh"]));
     take(&mut world, &other, "review");
@@ -96,7 +96,7 @@ fn an_expired_login_is_good_only_for_the_seats_that_it_asked_for() {
 #[test]
 fn untrusting_and_disabling_end_the_waiting() {
     for (command, sessions) in [(trust("ci", &[]), 1), (disable("ci"), 0)] {
-        let mut world = site(RULES_9);
+        let mut world = site(NEWEST_RULES);
         let job = login(&job_with(&mut world, "42", &["42"], &[]));
         take(&mut world, &job, "review");
         take(&mut world, &job, "review");
@@ -130,7 +130,7 @@ fn logins_and_memberships_from_rules_8_behave_as_released_until_the_next_sign_in
 
 #[test]
 fn only_a_full_administrator_attaches_an_identity_and_never_to_the_last_one() {
-    let mut world = site(RULES_9);
+    let mut world = site(NEWEST_RULES);
     as_admin(&mut world, create_user("ann", "seat_holder"));
     let token = |user: &str, kind, byte| {
         Command::User(UserCommand::CreateToken {
@@ -174,7 +174,7 @@ fn only_a_full_administrator_attaches_an_identity_and_never_to_the_last_one() {
 
 #[test]
 fn accounts_and_bans_move_to_a_new_issuer() {
-    let mut world = site(RULES_9);
+    let mut world = site(NEWEST_RULES);
     for name in ["ann", "bob", "eve"] {
         person(&mut world, name, name, &["a"]);
     }

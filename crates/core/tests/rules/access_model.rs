@@ -19,7 +19,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster_core::domain::state::{RULES_8, RULES_9, State};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::{DAY_MS, World, license, system};
 
@@ -360,7 +360,7 @@ proptest! {
 
     #[test]
     fn access_follows_the_model(history in history()) {
-        prop_assert_eq!(violations(RULES_9, &history), BTreeSet::new());
+        prop_assert_eq!(violations(NEWEST_RULES, &history), BTreeSet::new());
     }
 }
 

@@ -12,10 +12,9 @@ use quartermaster_core::domain::event::{DayUse, Event};
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::statement::{Period, SeatDays, split};
-use quartermaster_testkit::world::{DAY_MS, World, seats, system};
+use quartermaster_testkit::world::{DAY_MS, World, seats};
 
 const ALWAYS: Period = Period { from: Day(0), to: Day(u32::MAX) };
 
@@ -30,8 +29,7 @@ pub(crate) fn sample_event() -> Event {
 }
 
 fn world() -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(100);
     let settings = ChangeSettings { retention_days: Some(4), ..ChangeSettings::default() };
     world.run(world.admin(), Command::ChangeSettings { settings, schedule: None });
     world

@@ -5,7 +5,6 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::World;
 
@@ -78,7 +77,7 @@ fn demotions() -> Vec<Command> {
 #[test]
 fn no_change_makes_more_ordinary_accounts_than_there_are_seats() {
     for command in demotions() {
-        let mut world = full(World::under(FIRST_RULES));
+        let mut world = full(World::new());
         let before = world.ledger.state.accounts.seats_taken;
         let outcome = world.run(world.admin(), command.clone());
         let refused = Outcome::Refused(Refusal::NoAccountSeat { taken: 1, seats: 1 });

@@ -6,18 +6,12 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{World, system};
 
 const HASH: &str = "$argon2id$new";
-
-fn upgraded() -> World {
-    let mut world = World::under(FIRST_RULES);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
-    world
-}
 
 fn user(command: UserCommand) -> Command {
     Command::User(command)
@@ -53,7 +47,7 @@ fn a_disabled_deleted_or_powerless_administrator_comes_back_without_old_tokens()
         UserCommand::DeleteUser { name: "ann".into() },
     ];
     for command in lost {
-        let mut world = upgraded();
+        let mut world = World::new();
         create(&mut world);
         world.run(world.admin(), user(command.clone()));
         let lock = UserCommand::LockOut { user: "ann".into(), address: "::1".into(), for_ms: 60_000 };
@@ -72,7 +66,7 @@ fn a_disabled_deleted_or_powerless_administrator_comes_back_without_old_tokens()
 
 #[test]
 fn a_request_counts_once_and_is_remembered_by_checkpoints() {
-    let mut world = upgraded();
+    let mut world = World::new();
     assert!(is_done(&world.run(system(), reset(1))));
     assert_eq!(world.run(system(), reset(1)), Outcome::Refused(Refusal::AdminResetUsed));
     let lock = UserCommand::LockOut { user: "bob".into(), address: "::1".into(), for_ms: 60_000 };
@@ -89,7 +83,7 @@ fn a_request_counts_once_and_is_remembered_by_checkpoints() {
 
 #[test]
 fn users_cannot_reset_an_administrator() {
-    let mut world = upgraded();
+    let mut world = World::new();
     let refused = |actor: Actor, world: &mut World| {
         let outcome = world.run(actor, reset(1));
         assert!(matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. })), "{outcome:?}");

@@ -28,7 +28,7 @@ fn report_usage(reports: Vec<Report>) -> Command {
 /// Each batch has its own dictionary, so the same code can stand for a different name in the next record.
 #[test]
 fn names_of_records_that_are_applied_together_are_kept_apart() {
-    let mut world = World::licensed_under(FIRST_RULES, 1 << 40);
+    let mut world = World::licensed(1 << 40);
     let mut replayed = UsageHistory::default();
     for stored in &world.journal {
         replayed.fold([&Record::decode(&stored.bytes).expect("cannot decode the record")]);
@@ -62,8 +62,7 @@ fn names_of_records_that_are_applied_together_are_kept_apart() {
 #[test]
 fn a_report_that_closes_a_gap_is_in_the_history_at_once() {
     for rules in FIRST_RULES..=NEWEST_RULES {
-        let mut world = World::licensed_under(FIRST_RULES, 1 << 40);
-        world.ledger.state.rules = rules;
+        let mut world = World::licensed_under(rules, 1 << 40);
 
         // Skipping every other sequence number leaves more gaps than a slave may have, so the oldest ones are closed.
         let reports = (0..40).map(|step| report("s1", 2 * step, 1)).collect();
@@ -88,7 +87,7 @@ fn a_report_that_closes_a_gap_is_in_the_history_at_once() {
 /// the journal's hash chain covers them.
 #[test]
 fn a_record_has_the_same_bytes_whether_its_names_were_coded_or_not() {
-    let mut world = World::licensed_under(FIRST_RULES, 1 << 40);
+    let mut world = World::licensed(1 << 40);
 
     // The last case has so many names that some of them share a slot of the lookup cache.
     for (sequence, hosts) in [(1, 1), (2, 2), (3, 50), (4, 2_500)] {
@@ -116,7 +115,7 @@ fn a_record_has_the_same_bytes_whether_its_names_were_coded_or_not() {
 /// (`UNIFORM_FORMAT`). Otherwise, it stores a status for each report (`BATCH_FORMAT`). Both must decode correctly.
 #[test]
 fn a_record_that_repeats_its_batch_holds_the_status_of_each_report() {
-    let mut world = World::licensed_under(FIRST_RULES, 1 << 40);
+    let mut world = World::licensed(1 << 40);
     let detailed =
         Report { time: Some(Moment(world.now)), epoch: "e".into(), report_id: "r".into(), ..report("s1", 1, 7) };
     let two_rows = Report {

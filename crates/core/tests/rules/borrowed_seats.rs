@@ -9,7 +9,7 @@ use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::{RULES_13, RULES_14};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_13, RULES_14};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
@@ -74,7 +74,7 @@ fn pass(world: &mut World, ms: u64) {
 #[test]
 fn a_job_waits_until_the_proof_ends_whatever_the_borrower_does() {
     for command in [RETURN, LOG_OUT, borrow(1_000)] {
-        let world = &mut borrowed(RULES_14, Some(site_bound()));
+        let world = &mut borrowed(NEWEST_RULES, Some(site_bound()));
         let until = end(world);
         accept(world, "ann", command);
 
@@ -100,7 +100,7 @@ fn a_release_is_refused_even_for_a_seat_from_before_the_upgrade() {
 
 #[test]
 fn a_borrow_can_be_extended() {
-    let world = &mut borrowed(RULES_14, Some(site_bound()));
+    let world = &mut borrowed(NEWEST_RULES, Some(site_bound()));
     pass(world, DAY_MS);
     accept(world, "ann", borrow(WEEK_MS));
     assert_eq!(end(world), Some(Moment(world.now + WEEK_MS)));

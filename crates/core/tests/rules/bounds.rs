@@ -13,13 +13,12 @@ use quartermaster_core::domain::license::{Format, License, MAX_LICENSES, Term};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, signed, stamp};
 
 /// A world of `slaves` slaves that all reported today, with `pools` sized pools and the automatic one, all over quota.
 fn world_with(slaves: u64, pools: u64) -> World {
-    let mut world = World::licensed_under(FIRST_RULES, pools);
+    let mut world = World::licensed(pools);
     for number in 0..pools {
         let slave = format!("S-{number:07}");
         let members = Members { all: false, named: Set::unit(slave.into()) };
@@ -84,7 +83,7 @@ fn a_closed_day_warns_every_pool_that_was_over_and_its_slaves() {
 
 /// A world with `tokens` tokens that all end at the same moment.
 fn tokens(tokens: u32) -> World {
-    let mut world = World::under(FIRST_RULES);
+    let mut world = World::new();
     let users = tokens.div_ceil(1_000);
     for user in 0..users {
         let name = format!("machine {user}");
@@ -180,7 +179,7 @@ fn a_crowd_survives_a_checkpoint() {
 
 #[test]
 fn a_replacement_is_installed_when_the_license_limit_is_reached() {
-    let mut world = World::under(FIRST_RULES);
+    let mut world = World::new();
     let issue = |number: u64| {
         let order = IssueOrder { series: "one".into(), number };
         License { terms: vec![Term::Issue(order)], ..license(&format!("issue {number}"), 0) }

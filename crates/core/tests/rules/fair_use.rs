@@ -17,7 +17,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::{Description, Meter, SourceCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_7, RULES_8};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_8};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
@@ -34,8 +34,7 @@ const TOO_MANY_IDS: ReportStatus = ReportStatus::Refused(ReportRefusal::TooManyR
 /// Has reporters `idx1` and `idx7` that are bound to slaves of their names, unbound reporters `fleet` and `other`, a
 /// holder of seats `ci`, and a viewer `guest`.
 fn world(rules: u32) -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 1_000);
-    world.run(system(), Command::UpgradeRules { rules });
+    let mut world = World::licensed_under(rules, 1_000);
     let bound = ["idx1", "idx7"].map(|name| (name, "reporter", Some(name.into())));
     let unbound = [("fleet", "reporter"), ("other", "reporter"), ("ci", "seat_holder"), ("guest", "viewer")];
     for (name, role, slave) in bound.into_iter().chain(unbound.map(|(name, role)| (name, role, None))) {
@@ -140,7 +139,7 @@ fn one_report_can_no_longer_fill_the_days_total() {
 #[test]
 fn a_slave_reports_8_pib_a_day_whether_its_account_is_bound_or_not() {
     for user in ["idx7", "fleet"] {
-        let mut world = world(RULES_8);
+        let mut world = world(NEWEST_RULES);
         assert_eq!(send(&mut world, user, [report("idx7", 1, 4 * PIB)]), [COUNTED]);
         let reports = [(2, 4 * PIB - 1), (3, 2), (3, 1), (4, 1), (4, 0)].map(|(at, bytes)| report("idx7", at, bytes));
         assert_eq!(send(&mut world, user, reports), [COUNTED, TOO_MANY_BYTES, COUNTED, TOO_MANY_BYTES, COUNTED]);
@@ -158,7 +157,7 @@ fn a_slave_reports_8_pib_a_day_whether_its_account_is_bound_or_not() {
 
 #[test]
 fn an_unbound_account_uses_up_neither_the_day_nor_the_limit_of_a_bound_one() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     let full = send(&mut world, "fleet", (1..=128).map(|slave| report(&format!("idx{slave}"), 1, 8 * PIB)));
     assert_eq!(full, vec![COUNTED; 128]);
     let late = Report { time: Some(Moment(world.now - DAY_MS)), ..report("new", 2, 1) };
@@ -171,7 +170,7 @@ fn an_unbound_account_uses_up_neither_the_day_nor_the_limit_of_a_bound_one() {
 
 #[test]
 fn report_ids_are_limited_by_slave_and_by_account_for_each_hour() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     let now = world.now;
     for (user, slave) in [("idx7", "idx7"), ("fleet", "idx2")] {
         let statuses = send(&mut world, user, with_ids(now, slave, 0..36_001));
@@ -189,7 +188,7 @@ fn report_ids_are_limited_by_slave_and_by_account_for_each_hour() {
 
 #[test]
 fn beyond_two_million_slaves_an_account_adds_ten_thousand_a_day() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     send(&mut world, "fleet", [report("0-0", 1, 1)]);
     // Only their number matters, so they share one value: real ones would take 2 GB.
     let one = Arc::clone(world.ledger.state.slaves.get("0-0").expect("it has reported"));
@@ -208,7 +207,7 @@ fn beyond_two_million_slaves_an_account_adds_ten_thousand_a_day() {
 
 #[test]
 fn audit_records_are_limited_but_a_seat_can_always_be_returned() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     run(
         &mut world,
         "admin",
@@ -230,6 +229,7 @@ fn audit_records_are_limited_but_a_seat_can_always_be_returned() {
 
 #[test]
 fn the_journal_takes_4_gib_of_an_account_and_1_tib_of_an_unbound_reporter() {
+    // Later rules allow more for seats.
     let mut world = world(RULES_8);
     send(&mut world, "idx1", [report("idx1", 1, 1)]);
     assert_eq!(
@@ -280,7 +280,7 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
 
 #[test]
 fn different_refusals_leave_one_mib_of_audit_records_a_day() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     spend(&mut world, "guest", Consumption { repeat_bytes: MIB - 1, ..Consumption::default() });
     run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
     run(&mut world, "guest", checkout());
@@ -290,7 +290,7 @@ fn different_refusals_leave_one_mib_of_audit_records_a_day() {
 
 #[test]
 fn a_demoted_refusal_that_is_proposed_again_is_counted_once() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     spend(&mut world, "guest", Consumption { repeat_bytes: MIB, ..Consumption::default() });
     let intent = world.intent(world.user("guest"), None, checkout());
     let applied = world.batch(&[intent.clone(), intent]);
@@ -300,7 +300,7 @@ fn a_demoted_refusal_that_is_proposed_again_is_counted_once() {
 
 #[test]
 fn the_newest_description_counts_but_only_the_first_ones_of_a_day_are_audit_records() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     for nodes in 1..=12 {
         assert!(is_done(&describe(&mut world, "idx7", "idx7", source_description(nodes))));
     }
@@ -317,6 +317,7 @@ fn the_newest_description_counts_but_only_the_first_ones_of_a_day_are_audit_reco
 
 #[test]
 fn an_unbound_account_leaves_room_for_the_sources_of_bound_ones() {
+    // Later rules allow larger sources.
     let mut world = world(RULES_8);
     for source in 0..2_000 {
         assert!(is_done(&describe(&mut world, "fleet", &source.to_string(), meters(10, 1))));
@@ -351,7 +352,7 @@ fn a_flood_does_not_break_deduplication_for_other_accounts() {
 
 #[test]
 fn one_accounts_jobs_leave_room_for_those_of_others() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     run(
         &mut world,
         "admin",
@@ -376,7 +377,7 @@ fn one_accounts_jobs_leave_room_for_those_of_others() {
 
 #[test]
 fn made_up_names_take_half_of_the_lock_outs_at_most() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     let lock =
         |user: String| Command::User(UserCommand::LockOut { user: user.into(), address: "::1".into(), for_ms: 9 });
     let flood: Vec<_> = (0..=50_000).map(|name| world.intent(system(), None, lock(name.to_string()))).collect();
@@ -386,7 +387,7 @@ fn made_up_names_take_half_of_the_lock_outs_at_most() {
 
 #[test]
 fn a_binding_to_a_source_is_stored_and_ends_with_its_user() {
-    let mut world = world(RULES_8);
+    let mut world = world(NEWEST_RULES);
     let (name, source) = (Name::from("fleet"), Some("lm".into()));
     let bind =
         UserCommand::EditUser { name: name.clone(), roles: None, disabled: None, slave: None, source: Some(source) };

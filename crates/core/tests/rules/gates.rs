@@ -16,13 +16,13 @@ use quartermaster_core::domain::gate::{Entry, GateCommand, GateEvent};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::PastDemand;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::of_quota;
-use quartermaster_testkit::world::{DAY_MS, World, report, system};
+use quartermaster_testkit::world::{DAY_MS, World, report};
 
 use crate::golden::golden_lines;
 
@@ -117,8 +117,7 @@ proptest! {
 
     #[test]
     fn a_pool_has_the_strictest_state_of_its_agents(steps in prop::collection::vec((0..10_usize, "[abc]"), 1..40)) {
-        let mut world = World::licensed_under(FIRST_RULES, 100);
-        world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+        let mut world = World::licensed(100);
         world.run(world.admin(), create());
         let mut reported = BTreeMap::new();
 
@@ -168,8 +167,7 @@ proptest! {
 
 #[test]
 fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(100);
     world.run(world.admin(), create());
 
     for (gate, expected) in [(GateState::Near, "enough"), (GateState::Closed, "unknown")] {
@@ -184,8 +182,7 @@ fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
 #[test]
 fn transient_slaves_expire_without_agents_only_under_the_new_rules() {
     for (rules, remaining) in [(11, 1_200), (NEWEST_RULES, 0)] {
-        let mut world = World::licensed_under(FIRST_RULES, 100);
-        world.run(system(), Command::UpgradeRules { rules });
+        let mut world = World::licensed_under(rules, 100);
         let pod = |number| Report { epoch: "qm-transient:e".into(), ..report(&format!("pod-{number}"), 1, 0) };
         world.run(world.admin(), Command::ReportUsage { reports: (0..1_200).map(pod).collect::<Vec<_>>().into() });
         for _ in 0..8 {

@@ -10,7 +10,7 @@ use quartermaster_core::domain::gate::agent::CheckIn;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::source::SourceCommand;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_9, RULES_10, RULES_11, RULES_12};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 
@@ -20,8 +20,7 @@ use crate::fair_use::{assert_is_restored, checkout};
 const TABLE_KEYS: u64 = 200_000;
 
 fn world(rules: u32) -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 1 << 40);
-    world.run(system(), Command::UpgradeRules { rules });
+    let mut world = World::licensed_under(rules, 1 << 40);
     let license = Box::new(seats("seats", "review", 9, 0));
     world.run(world.admin(), Command::InstallLicense { license, replaced: None });
     world
@@ -107,7 +106,7 @@ fn the_key_of_every_kind_of_report_is_honored_for_a_day_in_its_own_table() {
     let late_usage = Command::ReportLateUsage { reports: Vec::new() };
 
     for command in [usage("idx", 1), late_usage, check_in("idx"), source(Some(source_description(2))), source(None)] {
-        let mut world = world(RULES_10);
+        let mut world = world(NEWEST_RULES);
         send(&mut world, "admin", "k", command.clone());
         assert_eq!(world.ledger.state.replies.keys.iter().count(), 0, "{command:?}");
         assert_is_restored(&world);
@@ -185,7 +184,7 @@ fn busy_accounts_lose_their_keys_before_quiet_ones() {
 fn many_quiet_accounts_do_not_displace_the_recent_keys_of_a_busy_one() {
     let mut accounts = vec![1_000; 100];
     accounts.push(100_000);
-    assert_eq!(displaced(RULES_10, &accounts), [0]);
+    assert_eq!(displaced(NEWEST_RULES, &accounts), [0]);
 }
 
 #[test]

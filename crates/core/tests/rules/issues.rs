@@ -8,7 +8,7 @@ use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::{RULES_6, RULES_7};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6, RULES_7};
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_testkit::world::{World, issuer, seats};
 
@@ -35,7 +35,7 @@ fn install(world: &mut World, license: License) -> Result<u64, Refusal> {
 
 #[test]
 fn only_one_issue_of_a_license_counts() {
-    let world = &mut with_seats(RULES_7, 1);
+    let world = &mut with_seats(NEWEST_RULES, 1);
     assert_eq!(install(world, issue(None, 1)), Ok(1));
     assert_eq!(install(world, issue(None, 2)), Ok(3), "without numbers they add up");
     assert_eq!(install(world, issue(Some(2), 5)), Ok(5));
@@ -51,7 +51,7 @@ fn only_one_issue_of_a_license_counts() {
 
 #[test]
 fn an_issue_of_another_key_replaces_nothing() {
-    let world = &mut with_seats(RULES_7, 1);
+    let world = &mut with_seats(NEWEST_RULES, 1);
     let other = TrustedKey { id: key_id(Algorithm::Ed25519, &[9; 32]), public: vec![9; 32], ..issuer() };
     assert!(is_done(&world.run(world.admin(), Command::TrustKey(other.clone()))));
     assert_eq!(install(world, issue(Some(1), 5)), Ok(5));
@@ -72,7 +72,7 @@ fn a_license_has_more_than_sixteen_terms_only_since_rules_7() {
 #[test]
 fn a_seat_is_borrowed_for_no_longer_than_each_license_allows() {
     for (borrow_ms, for_ms, is_allowed) in [(0, 1_000, false), (60_000, 60_000, true), (60_000, 60_001, false)] {
-        let world = &mut with_seats(RULES_7, 1);
+        let world = &mut with_seats(NEWEST_RULES, 1);
         let mut license = seats("bound", "review", 1, 0);
         license.terms.push(Term::Program(ProgramTerms {
             sites: vec![[7; 32]],

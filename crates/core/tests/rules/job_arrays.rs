@@ -5,7 +5,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, queue};
-use quartermaster_core::domain::state::{RULES_8, RULES_9};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_9};
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{World, seats};
 
@@ -70,7 +70,7 @@ fn waiting_jobs_get_the_workers_that_a_new_license_adds() {
 
 #[test]
 fn waiting_jobs_are_still_served_after_the_added_workers_are_gone() {
-    let mut world = with_seats(RULES_9, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     for _ in 0..4 {
         assert!(is_done(&join_queue(&mut world, "admin")));
     }
@@ -89,7 +89,7 @@ fn waiting_jobs_are_still_served_after_the_added_workers_are_gone() {
 
 #[test]
 fn positions_count_the_entries_ahead() {
-    let mut world = with_seats(RULES_9, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     for _ in 0..1_000 {
         join_queue(&mut world, "admin");
     }

@@ -8,7 +8,7 @@ use quartermaster_core::domain::event::{Event, ReportCounted};
 use quartermaster_core::domain::slave::{
     MAX_CLOSED_EPOCHS, MAX_OPEN_EPOCHS, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, Report, ReportRefusal, ReportStatus,
 };
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, RULES_9};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, LateUsageReported, result_of};
@@ -29,8 +29,7 @@ pub(crate) fn sample_event() -> Event {
 
 /// Slave `s` has sent report 1 on the first day, which is now ten days ago.
 fn after_holiday(rules: u32) -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(system(), Command::UpgradeRules { rules });
+    let mut world = World::licensed_under(rules, 100);
     send(&mut world, "", 1);
     pass_days(&mut world, 10);
     world
@@ -133,8 +132,7 @@ fn a_forgotten_slave_gets_only_its_unsent_reports_counted() {
 #[test]
 fn removing_a_slave_does_not_count_its_recent_reports_again() {
     for (rules, expected) in [(RULES_9, LATE), (NEWEST_RULES, ReportStatus::Duplicate)] {
-        let mut world = World::licensed_under(FIRST_RULES, 100);
-        world.run(system(), Command::UpgradeRules { rules });
+        let mut world = World::licensed_under(rules, 100);
         send(&mut world, "", 1);
         pass_days(&mut world, 1);
         forget(&mut world);

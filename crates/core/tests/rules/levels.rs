@@ -6,7 +6,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::{Level, Report};
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_12, RULES_13, RULES_14};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_12, RULES_13, RULES_14};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
@@ -16,9 +16,7 @@ use quartermaster_testkit::world::{DAY_MS, World, license, report, system};
 const HOUR_MS: u64 = 3_600_000;
 
 fn world(rules: u32) -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(system(), Command::UpgradeRules { rules });
-    world
+    World::licensed_under(rules, 100)
 }
 
 fn with_levels(slave: &str, sequence: u64, levels: &[(&str, u64)]) -> Report {
@@ -34,7 +32,7 @@ fn send(world: &mut World, report: Report) -> Option<u64> {
 
 #[test]
 fn each_slave_counts_once_with_its_total_or_its_parts() {
-    let world = &mut world(RULES_13);
+    let world = &mut world(NEWEST_RULES);
     assert_eq!(send(world, with_levels("a", 1, &[("nodes", 9)])), None);
     assert_eq!(send(world, with_levels("b", 1, &[("shards", 200), ("ram_shards", 150)])), Some(200));
     assert_eq!(send(world, with_levels("c", 1, &[("ram_shards", 255), ("flash_shards", 5)])), Some(460));
@@ -67,7 +65,7 @@ fn a_level_from_before_the_upgrade_stays_until_it_lapses() {
 
 #[test]
 fn a_silent_slave_lacks_volume_unless_it_has_only_sent_levels() {
-    let world = &mut world(RULES_13);
+    let world = &mut world(NEWEST_RULES);
     send(world, report("bytes-first", 1, 5));
     send(world, with_levels("bytes-later", 1, &[("nodes", 1)]));
     send(world, report("bytes-later", 2, 5));
@@ -87,7 +85,7 @@ fn a_silent_slave_lacks_volume_unless_it_has_only_sent_levels() {
 
 #[test]
 fn a_repeated_report_keeps_its_levels_from_lapsing() {
-    let world = &mut world(RULES_14);
+    let world = &mut world(NEWEST_RULES);
     for _ in 0..24 {
         assert_eq!(send(world, with_levels("db", 1, &[("shards", 7)])), Some(7));
         world.now += HOUR_MS / 12;
@@ -140,7 +138,7 @@ fn only_a_final_star_in_a_sourcetype_is_a_wildcard() {
 proptest! {
     #[test]
     fn levels_agree_with_the_list_of_all_reports(
-        rules in RULES_13..=RULES_14,
+        rules in RULES_13..=NEWEST_RULES,
         steps in vec((0..3_u8, prop::option::weighted(0.9, 1..8_u64), any::<bool>(), prop::bool::weighted(0.2)), 1..25),
     ) {
         let world = &mut world(rules);

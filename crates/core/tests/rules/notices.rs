@@ -3,10 +3,9 @@
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::{self, Notice, NoticeKey, NoticeKind, ReportNotices};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
-use quartermaster_testkit::world::{DAY_MS, World, system};
+use quartermaster_testkit::world::{DAY_MS, World};
 
 fn report(kind: NoticeKind, subject: &str) -> Command {
     let key = NoticeKey { slave: "web-1".into(), since: Moment(1), subject: subject.into() };
@@ -16,8 +15,7 @@ fn report(kind: NoticeKind, subject: &str) -> Command {
 
 #[test]
 fn a_gap_is_kept_with_its_days_and_a_host_name_expires() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(100);
     world.run(world.admin(), report(NoticeKind::Gap, "/app.log"));
     world.run(world.admin(), report(NoticeKind::HostName, "shop-1"));
 

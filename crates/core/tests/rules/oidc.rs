@@ -13,7 +13,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{RULES_7, RULES_8};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{DAY_MS, World, system};
@@ -88,7 +88,7 @@ pub(crate) fn as_admin(world: &mut World, command: Command) {
 
 /// A user `batch` that trusts project 42, and the groups `admins` and `viewers`, which are linked to `a` and `v`.
 fn world() -> World {
-    let mut world = with_seats(RULES_8, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     as_admin(&mut world, create_user("batch", "seat_holder"));
     as_admin(&mut world, trust("batch", &[rule("42")]));
     for (name, role, group) in [("admins", "admin", "a"), ("viewers", "viewer", "v")] {

@@ -7,7 +7,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::event::SeatEvent;
-use quartermaster_core::domain::state::{RULES_10, RULES_11};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10, RULES_11};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, World, system};
@@ -107,7 +107,7 @@ fn with_every_origin(rules: u32) -> Site {
 
 #[test]
 fn users_keep_only_the_seats_of_valid_api_tokens_when_they_change_their_password() {
-    let mut site = with_every_origin(RULES_11);
+    let mut site = with_every_origin(NEWEST_RULES);
     let kept = token_of(&site.world, 1);
     let ended = token_of(&site.world, 3);
     site.change_own_password();
@@ -134,7 +134,7 @@ fn rules_10_end_every_seat_and_remember_no_unrestricted_token() {
 #[test]
 fn a_reset_and_disabling_end_every_seat_and_record_them() {
     for command in [change_password(), disable("ann")] {
-        let mut site = with_every_origin(RULES_11);
+        let mut site = with_every_origin(NEWEST_RULES);
         let outcome = site.run(&site.world.admin(), command);
 
         assert!(site.held().is_empty());
@@ -146,7 +146,7 @@ fn a_reset_and_disabling_end_every_seat_and_record_them() {
 
 #[test]
 fn the_credential_that_obtained_the_current_seat_token_decides() {
-    let mut site = Site::new(RULES_11, 4);
+    let mut site = Site::new(NEWEST_RULES, 4);
     let api = site.create_token(TokenKind::Api, DAY_MS);
     let password = site.password();
 
@@ -165,7 +165,7 @@ fn the_credential_that_obtained_the_current_seat_token_decides() {
 
 #[test]
 fn borrowed_seats_and_waiting_jobs_outlast_a_change_of_password() {
-    let mut site = Site::new(RULES_11, 1);
+    let mut site = Site::new(NEWEST_RULES, 1);
     let api = site.create_token(TokenKind::Api, DAY_MS);
     let borrowed = site.take(&api);
     site.run(&api, Command::Seat(SeatCommand::Borrow { id: borrowed, for_ms: DAY_MS }));

@@ -6,7 +6,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, LicenseStatus, in_force};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{RULES_8, RULES_9, RULES_12, RULES_13};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_12, RULES_13};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, START, World, issuer, license, seats, signed};
@@ -39,7 +39,7 @@ fn refusal(world: &mut World, command: Command) -> Refusal {
 #[test]
 fn the_queue_gets_only_the_seats_of_the_new_license() {
     for (count, held) in [(6, 6), (4, 4), (2, 4)] {
-        let mut world = with_seats(RULES_9, 4);
+        let mut world = with_seats(NEWEST_RULES, 4);
         for number in 0..12 {
             accept(&mut world, Command::Seat(checkout(number)));
         }
@@ -53,7 +53,7 @@ fn the_queue_gets_only_the_seats_of_the_new_license() {
 
 #[test]
 fn pools_and_seat_rules_survive() {
-    let mut world = with_seats(RULES_9, 4);
+    let mut world = with_seats(NEWEST_RULES, 4);
     install(&mut world, license("a", 100));
     install(&mut world, license("b", 100));
     let before = world.ledger.state.clone();
@@ -69,7 +69,7 @@ fn pools_and_seat_rules_survive() {
 
 #[test]
 fn a_stack_that_loses_all_licenses_loses_its_automatic_pool() {
-    let mut world = with_seats(RULES_9, 4);
+    let mut world = with_seats(NEWEST_RULES, 4);
     install(&mut world, license("a", 100));
     install(&mut world, license("b", 100));
     let command = instead_of(&["a", "b"], seats("new", "cad", 1, 0));
@@ -84,7 +84,7 @@ fn a_stack_that_loses_all_licenses_loses_its_automatic_pool() {
 #[test]
 fn elasticsearch_falls_back_to_basic_only_without_a_successor() {
     let active = |world: &World| in_force::in_force(&world.ledger.state, Format::Elastic).map(|license| license.id);
-    let mut world = with_seats(RULES_9, 4);
+    let mut world = with_seats(NEWEST_RULES, 4);
     install(&mut world, signed(Format::Elastic, "a", "gold", START));
 
     accept(&mut world, instead_of(&["a"], signed(Format::Elastic, "b", "gold", START)));
@@ -97,7 +97,7 @@ fn elasticsearch_falls_back_to_basic_only_without_a_successor() {
 #[test]
 fn a_refused_replacement_removes_nothing() {
     let new = || seats("new", "review", 6, 0);
-    let mut world = with_seats(RULES_9, 4);
+    let mut world = with_seats(NEWEST_RULES, 4);
     let mut refuse = |names: &[&str], license: License| refusal(&mut world, instead_of(names, license));
 
     assert!(matches!(refuse(&["seats", "gone"], new()), Refusal::NoSuchLicense { .. }));

@@ -9,7 +9,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
@@ -17,8 +17,7 @@ use quartermaster_testkit::world::{DAY_MS, World, seats, system};
 const HOUR: u64 = 3_600_000;
 
 fn world() -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(100);
     world.run(
         world.admin(),
         Command::InstallLicense { license: Box::new(seats("seats", "review", 2, 4)), replaced: None },

@@ -7,11 +7,11 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
-use quartermaster_testkit::world::{DAY_MS, World, seats, stamp, system};
+use quartermaster_testkit::world::{DAY_MS, World, seats, stamp};
 
 use crate::seat_tokens::{holder, token_of};
 
@@ -21,8 +21,7 @@ const HOUR: u64 = 3_600_000;
 
 /// Returns a world with the given number of `review` seats, of which one may be borrowed.
 pub(crate) fn with_seats(rules: u32, count: u64) -> World {
-    let mut world = World::under(FIRST_RULES);
-    world.run(system(), Command::UpgradeRules { rules });
+    let mut world = World::under(rules);
     world.run(
         world.admin(),
         Command::InstallLicense { license: Box::new(seats("seats", "review", count, 0)), replaced: None },

@@ -11,7 +11,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::batch::encode_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment, Stamp};
@@ -22,8 +22,7 @@ const HOUR: u64 = 3_600_000;
 
 /// Returns a world with a 30-day license, seats, and 60 bytes used today.
 fn world() -> World {
-    let mut world = World::under(FIRST_RULES);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::new();
     let month = License { expires: Moment(START + 30 * DAY_MS), ..license("month", 100) };
     world.run(world.admin(), Command::InstallLicense { license: Box::new(month), replaced: None });
     world.run(
@@ -49,8 +48,7 @@ fn set(world: &mut World, to: u64, open: u64) -> Outcome {
 #[test]
 fn no_backup_counts_with_a_future_date() {
     for (rules, dated) in [(6, None), (NEWEST_RULES, Some(Moment(START + HOUR)))] {
-        let mut world = World::under(FIRST_RULES);
-        world.run(system(), Command::UpgradeRules { rules });
+        let mut world = World::under(rules);
         world.now += 31 * DAY_MS;
         let at = Moment(world.now);
         let backup = Backup { node: 1, began: at, ended: at, seq: 1, bytes: 9, error: "".into(), scheduled: true };

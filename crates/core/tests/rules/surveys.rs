@@ -10,9 +10,9 @@ use quartermaster_core::domain::seat::evidence::{Assessment, Ending};
 use quartermaster_core::domain::source::amendment::Amendment;
 use quartermaster_core::domain::source::survey::{Holder, Holding, Survey, SurveyChanges};
 use quartermaster_core::domain::source::{SourceCommand, SourceEvent};
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::RULES_8;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_testkit::world::{World, source_description, source_reading, system};
+use quartermaster_testkit::world::{World, source_description, source_reading};
 
 fn holder() -> Holder {
     Holder { holding: Holding::Queued, name: "desk".into(), user: "u".into(), since: "Mon".into() }
@@ -69,8 +69,7 @@ pub(crate) fn sample_events() -> Vec<Event> {
 
 #[test]
 fn rules_8_refuse_the_commands() {
-    let mut world = World::under(FIRST_RULES);
-    world.run(system(), Command::UpgradeRules { rules: 8 });
+    let mut world = World::under(RULES_8);
     for command in sample_commands() {
         let outcome = world.run(world.admin(), command);
         assert!(matches!(outcome, Outcome::Refused(_)), "{outcome:?}");

@@ -10,7 +10,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{RULES_7, RULES_8};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_8};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, stamp, system};
@@ -73,7 +73,7 @@ fn credentials() -> [Command; 6] {
 #[test]
 fn only_an_unrestricted_token_creates_credentials() {
     for command in credentials() {
-        let mut world = with_seats(RULES_8, 1);
+        let mut world = with_seats(NEWEST_RULES, 1);
         let restricted = add(&mut world, TokenKind::Restricted, 1, DAY_MS);
         let unrestricted = add(&mut world, TokenKind::Api, 2, DAY_MS);
         assert_eq!(world.run(actor(restricted), command.clone()), Outcome::Refused(Refusal::RestrictedToken));
@@ -83,7 +83,7 @@ fn only_an_unrestricted_token_creates_credentials() {
 
 #[test]
 fn a_restricted_token_takes_seats_whose_tokens_create_no_credentials_either() {
-    let mut world = with_seats(RULES_8, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     let id = add(&mut world, TokenKind::Restricted, 1, DAY_MS);
     assert!(is_done(&world.run(actor(id), Command::Seat(checkout(7)))));
     for command in credentials() {
@@ -93,7 +93,7 @@ fn a_restricted_token_takes_seats_whose_tokens_create_no_credentials_either() {
 
 #[test]
 fn a_restricted_token_keeps_its_other_rights_and_outlasts_a_new_password() {
-    let mut world = with_seats(RULES_8, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     let id = add(&mut world, TokenKind::Restricted, 1, DAY_MS);
     assert!(is_done(&world.run(world.admin(), new_password())));
     for command in [
@@ -106,7 +106,7 @@ fn a_restricted_token_keeps_its_other_rights_and_outlasts_a_new_password() {
 
 #[test]
 fn a_use_is_recorded_once_an_hour_and_only_by_a_node() {
-    let mut world = with_seats(RULES_8, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     let (api, login) = (add(&mut world, TokenKind::Api, 1, DAY_MS), add(&mut world, TokenKind::Session, 2, DAY_MS));
     assert_eq!((used(&world, api), used(&world, login)), (None, Some(0)));
     assert!(!is_done(&world.run(world.admin(), Command::User(UserCommand::RecordTokenUse { ids: vec![api] }))));
@@ -123,7 +123,7 @@ fn a_use_is_recorded_once_an_hour_and_only_by_a_node() {
 
 #[test]
 fn a_use_is_dated_back_with_the_clock() {
-    let mut world = with_seats(RULES_8, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     let id = add(&mut world, TokenKind::Api, 1, 100 * DAY_MS);
     go_to(&mut world, 9 * DAY_MS);
     record_use(&mut world, &[id]);
@@ -134,7 +134,7 @@ fn a_use_is_dated_back_with_the_clock() {
 
 #[test]
 fn only_long_lived_api_tokens_in_use_are_announced() {
-    let mut world = with_seats(RULES_8, 1);
+    let mut world = with_seats(NEWEST_RULES, 1);
     let long = add(&mut world, TokenKind::Restricted, 1, 90 * DAY_MS);
     let retired = add(&mut world, TokenKind::Api, 2, 90 * DAY_MS);
     let login = add(&mut world, TokenKind::Session, 3, 90 * DAY_MS);

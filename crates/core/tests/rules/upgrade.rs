@@ -118,7 +118,7 @@ fn unsupported_rules_stop_the_node_with_a_message() {
     let intent = Intent { id, actor: system(), key: None, command, origin: None };
     newer(Intent::decode(&intent.encode(NEWEST_RULES)).expect_err("it may not be decided"));
 
-    let mut state = World::under(FIRST_RULES).ledger.state;
+    let mut state = World::new().ledger.state;
     state.rules = NEWEST_RULES + 1;
     let first = encode_chunks(&state).next().expect("a chunk");
     newer(Loader::default().take(&first).expect_err("it may not be loaded"));

@@ -21,9 +21,9 @@ use quartermaster_core::domain::seat::binding::MAX_INTERVAL_MS;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_simulation::Cluster;
-use quartermaster_testkit::world::{DAY_MS, START, World, system};
+use quartermaster_testkit::world::{DAY_MS, START, World};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
@@ -114,8 +114,7 @@ impl Drop for Team {
 impl Team {
     /// Creates a team that has no jobs yet.
     pub(crate) fn new(rules: u32, capacity: Capacity, schedule: Schedule, random: Rng) -> Team {
-        let mut world = World::under(FIRST_RULES);
-        world.run(system(), Command::UpgradeRules { rules });
+        let mut world = World::under(rules);
         let mut team = Team {
             world,
             api: Cluster::new(rules),

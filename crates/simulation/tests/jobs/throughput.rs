@@ -16,8 +16,7 @@ use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
-use quartermaster_testkit::world::{DAY_MS, START, World, system};
+use quartermaster_testkit::world::{DAY_MS, START, World};
 
 use crate::policy::{USERS, create_user};
 use crate::server::{DEFAULT_SCHEDULE, Program, Server, reading_interval_ms, survey};
@@ -58,8 +57,7 @@ fn user_of(job: Program) -> &'static str {
 
 impl Site {
     fn new(order: Order) -> Site {
-        let mut world = World::under(FIRST_RULES);
-        world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+        let mut world = World::new();
         for user in USERS {
             world.run(world.admin(), create_user(user));
         }

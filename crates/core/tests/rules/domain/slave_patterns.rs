@@ -7,7 +7,6 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::slave::pattern::Patterns;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::World;
 
@@ -27,8 +26,7 @@ proptest! {
 
 #[test]
 fn patterns_and_owners_survive_a_checkpoint() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.run(world.admin(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(100);
     world.run(
         world.admin(),
         Command::User(UserCommand::PutUserGroup { name: "team".into(), roles: Set::new(), members: Set::new() }),

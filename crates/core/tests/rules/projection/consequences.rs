@@ -10,9 +10,9 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::term::LevelLimit;
 use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::license::consequences::{Consequence, between};
-use quartermaster_testkit::world::{World, issuer, license, seats, system};
+use quartermaster_testkit::world::{World, issuer, license, seats};
 
 /// The size of the pool `web`. The automatic pool gets the rest of the stack.
 const WEB_BYTES: u64 = 5;
@@ -41,8 +41,7 @@ proptest! {
 }
 
 fn world() -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 8);
-    world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+    let mut world = World::licensed(8);
     let pool = CreatePool {
         pool: "web".into(),
         stack: "enterprise".into(),

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, State};
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::projection::pool;
 use quartermaster_core::projection::slave::search::SlaveFilter;
 use quartermaster_core::projection::slave::{self, SlaveStatus, SlaveView};
@@ -15,7 +14,7 @@ use quartermaster_core::projection::status::forecast;
 use quartermaster_core::projection::status::messages::{self, Category};
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_core::projection::usage::hours::{HOUR_MS, HOURS, Volume};
-use quartermaster_testkit::history::{Step, Who, run, step};
+use quartermaster_testkit::history::{Step, run, step};
 
 fn check_lists(state: &State) {
     for view in pool::pools(state) {
@@ -52,8 +51,7 @@ proptest! {
 }
 
 fn check(steps: &[Step]) {
-    let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
-    let (world, _) = run(FIRST_RULES, &[&[Step { clock: 0, intents, again: false }], steps].concat());
+    let (world, _) = run(NEWEST_RULES, steps);
     let (mut ledger, mut history, mut sums) = (Ledger::new(), UsageHistory::default(), BTreeMap::<u64, Volume>::new());
     for stored in &world.journal {
         let record = ledger.replay(stored.bytes.clone()).expect("it was applied").record;

@@ -17,11 +17,11 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::seat::state::Seats;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
-use quartermaster_testkit::world::{DAY_MS, World, seats, system};
+use quartermaster_testkit::world::{DAY_MS, World, seats};
 
 use crate::seat_outages::is_done;
 use crate::seat_tokens::holder;
@@ -36,8 +36,7 @@ struct Site {
 
 impl Site {
     fn new(rules: u32) -> Site {
-        let mut world = World::under(FIRST_RULES);
-        world.run(system(), Command::UpgradeRules { rules });
+        let mut world = World::under(rules);
         USERS.iter().for_each(|user| holder(&mut world, user));
         Site { world }
     }
