@@ -11,7 +11,6 @@ use libfuzzer_sys::fuzz_target;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_fuzz::{TRUSTED, requests, seed};
 
 #[path = "../../tests/in_memory/api/fixture.rs"]
@@ -31,7 +30,7 @@ thread_local! {
 }
 
 fn fresh() -> fixture::Cluster {
-    let cluster = fixture::Cluster::under(FIRST_RULES);
+    let cluster = fixture::Cluster::new();
     cluster.begin();
     let admin = || Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
     let token = UserCommand::CreateToken {

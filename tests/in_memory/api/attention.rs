@@ -1,7 +1,6 @@
 //! Tests for the list of items that need attention.
 
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::license;
 use serde_json::{Value, json};
@@ -17,8 +16,7 @@ async fn listed(estate: &Estate) -> Vec<String> {
 
 #[tokio::test]
 async fn a_new_cluster_needs_a_license_and_a_backup() {
-    let cluster = Cluster::under(FIRST_RULES);
-    cluster.upgrade();
+    let cluster = Cluster::new();
     cluster.begin();
     let list: Value = serde_json::from_str(&cluster.ask_as("admin", "GET", "/api/v1/attention", "").await.1).unwrap();
     assert_eq!(lines(&list["items"], &["severity", "kind"]), ["WARN no_license", "WARN no_backup"]);

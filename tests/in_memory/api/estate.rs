@@ -6,7 +6,7 @@ use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::world::{issuer, license, system};
 use serde_json::{Value, json};
 
@@ -25,21 +25,23 @@ pub(super) struct Estate {
 impl Estate {
     /// Under the newest rules, at 2026-11-22T10:00:00Z.
     pub(super) fn new() -> Estate {
-        let estate = Estate::under(FIRST_RULES);
-        estate.cluster.upgrade();
-        estate
+        Estate::under(NEWEST_RULES)
     }
 
     /// Like [`Estate::new`], for a test whose subject is a certain rules version.
     pub(super) fn under(rules: u32) -> Estate {
-        let estate = Estate::without_licenses(rules);
+        let estate = Estate::of(Cluster::under(rules));
         estate.run(Command::TrustKey(issuer()));
         estate.install(license("main", 1_000));
         estate
     }
 
-    pub(super) fn without_licenses(rules: u32) -> Estate {
-        Estate { cluster: Cluster::under(rules), sequence: Cell::new(0) }
+    pub(super) fn without_licenses() -> Estate {
+        Estate::of(Cluster::new())
+    }
+
+    fn of(cluster: Cluster) -> Estate {
+        Estate { cluster, sequence: Cell::new(0) }
     }
 
     pub(super) fn run(&self, command: Command) {

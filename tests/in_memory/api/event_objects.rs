@@ -4,7 +4,7 @@ use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::RULES_11;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
@@ -47,8 +47,7 @@ async fn the_explanation_of_a_trust_change_shows_the_user() {
 
 #[tokio::test]
 async fn a_search_for_a_transient_slave_finds_its_expiry() {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules: 11 });
+    let estate = Estate::under(RULES_11);
     let transient = Report { epoch: "qm-transient:e".into(), ..report("web@a", 1, 5) };
     estate.run(Command::ReportUsage { reports: vec![transient].into() });
     estate.report("shop@a", 5).await;

@@ -82,7 +82,7 @@ impl Cluster {
 
     /// A cluster whose node has a license folder.
     pub(super) fn with_license_folder(folder: PathBuf) -> Cluster {
-        let Cluster { in_memory, .. } = Cluster::under(FIRST_RULES);
+        let Cluster { in_memory, .. } = Cluster::new();
         let context =
             Context::new(Replica::InMemory(in_memory.clone()), Limits::default()).with_license_folder(Some(folder));
         Cluster { in_memory, context: Arc::new(context) }

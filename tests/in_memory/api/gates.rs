@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::RULES_8;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
 
@@ -157,8 +157,7 @@ async fn short_lived_slaves_raise_nothing_displace_nobody_and_expire() {
 
 #[tokio::test]
 async fn nothing_about_gates_is_stored_before_the_upgrade() {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules: 8 });
+    let estate = Estate::under(RULES_8);
     estate.pool("web", 100, "web@*").await;
     report_transient(&estate, ["web@a".to_owned()].into_iter(), 1);
     estate.at(HOUR);

@@ -2,7 +2,6 @@
 
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::{Value, json};
 
 use super::fixture::Cluster;
@@ -18,7 +17,7 @@ async fn search(cluster: &Cluster, query: &str) -> (Vec<u64>, Value) {
 
 #[tokio::test]
 async fn the_newest_matching_records_are_found_behind_all_others() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     for user in ["ann", "bob", "cid"] {
         let body = format!("{{\"name\": \"{user}\", \"password\": \"long enough\"}}");
         assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/users", &body).await.0, 201);
@@ -44,7 +43,7 @@ async fn the_newest_matching_records_are_found_behind_all_others() {
 
 #[tokio::test]
 async fn foreign_and_future_positions_are_rejected_if_the_cluster_is_named() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let (records, page) = search(&cluster, "after=0").await;
     let (id, last) = (page["cluster_id"].as_str().expect("an id"), *records.last().expect("a record"));
     assert_eq!(search(&cluster, &format!("after={last}&cluster={id}")).await.0, [0; 0]);

@@ -23,8 +23,7 @@ async fn after_holiday() -> Estate {
 }
 
 async fn after_holiday_under(rules: u32) -> Estate {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules });
+    let estate = Estate::under(rules);
     estate.pool("web", 100, "web@*").await;
     estate.ask(200, "POST usage", report(1, START, 10)).await;
     estate.ask(204, "POST agents", json!({"host": "a", "id": "A"})).await;

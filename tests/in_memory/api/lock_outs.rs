@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use hyper::HeaderMap;
 use quartermaster_api::{Context, Limits};
-use quartermaster_core::domain::account::user::{Actor, Credential};
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_replica::Replica;
 use serde_json::{Value, json};
 
@@ -15,13 +13,6 @@ use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};
 
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
 const OTHER_PASSWORD: &str = "a quite different password";
-
-fn upgraded() -> Cluster {
-    let cluster = Cluster::under(FIRST_RULES);
-    let actor = Actor { user: "system".into(), credential: Credential::System };
-    cluster.in_memory.submit(actor, None, Command::UpgradeRules { rules: NEWEST_RULES });
-    cluster
-}
 
 /// Returns another node of the same cluster, which counts failed logins separately.
 fn other_node(cluster: &Cluster) -> Cluster {
@@ -61,7 +52,7 @@ async fn create(cluster: &Cluster, user: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_administrator_sees_and_ends_a_lock_out_on_every_node() {
-    let cluster = upgraded();
+    let cluster = Cluster::new();
     create(&cluster, "ann").await;
     cluster.in_memory.set_time(stamp(BEGIN + 60_000));
     let second = locked_out(&cluster, "ann").await;
@@ -85,7 +76,7 @@ async fn an_administrator_sees_and_ends_a_lock_out_on_every_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_or_account_ends_a_lock_out() {
-    let cluster = upgraded();
+    let cluster = Cluster::new();
     cluster.in_memory.set_time(stamp(BEGIN + 60_000));
     let second = locked_out(&cluster, "ann").await;
     cluster.in_memory.set_time(stamp(BEGIN + 120_000));
@@ -107,7 +98,7 @@ async fn unlocking_requires_manage_users_and_newer_rules() {
     let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users/ann/unlock", "").await;
     assert!(status == 409 && text.contains("requires an upgrade of every node"), "{status} {text}");
 
-    let cluster = upgraded();
+    let cluster = Cluster::new();
     create(&cluster, "ann").await;
     assert_eq!(cluster.ask_as("ann", "POST", "/api/v1/users/ann/unlock", "").await.0, 403);
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/users/bob/unlock", "").await.0, 404);
@@ -124,7 +115,7 @@ async fn ipv4_mapped_addresses_are_normalized_after_the_upgrade() {
         let state = cluster.in_memory.view().state.clone();
         state.accounts.locks.of_user(&"ann".into(), state.now).map(|lock| lock.address).collect::<Vec<_>>()
     };
-    for (cluster, address) in [(Cluster::under(FIRST_RULES), "::ffff:192.0.2.7"), (upgraded(), "192.0.2.7")] {
+    for (cluster, address) in [(Cluster::under(FIRST_RULES), "::ffff:192.0.2.7"), (Cluster::new(), "192.0.2.7")] {
         let body = json!({"username": "ann", "password": "not this one"}).to_string();
         for _ in 0..5 {
             cluster.ask_from(long, "POST", "/api/v1/login", (HeaderMap::new(), &body)).await;

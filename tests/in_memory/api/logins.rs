@@ -52,7 +52,7 @@ fn here() -> IpAddr {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_logins_of_one_account_succeed_and_keep_at_most_a_thousand_tokens() {
-    let cluster = Arc::new(Cluster::under(FIRST_RULES));
+    let cluster = Arc::new(Cluster::new());
     let found = statuses(&cluster, here(), (0..LOGINS).map(|_| body("admin", PASSWORD))).await;
     assert!(found.iter().all(|status| *status == 200), "{found:?}");
     let state = cluster.in_memory.view().state.clone();
@@ -72,7 +72,7 @@ async fn logins_make_room_for_an_api_token_since_rules_7() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_logins_of_many_accounts_succeed() {
-    let cluster = Arc::new(Cluster::under(FIRST_RULES));
+    let cluster = Arc::new(Cluster::new());
     for number in 0..ACCOUNTS {
         let (name, password) = (Name::from(account(number)), Name::from(HASH));
         let command = UserCommand::CreateUser { name, password, roles: Set::new(), slave: None, source: None };
@@ -86,7 +86,7 @@ async fn ten_thousand_logins_of_many_accounts_succeed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_passwords_from_one_address_lock_out_no_other_address() {
-    let cluster = Arc::new(Cluster::under(FIRST_RULES));
+    let cluster = Arc::new(Cluster::new());
     assert_eq!(statuses(&cluster, here(), std::iter::once(body("admin", PASSWORD))).await, [200]);
     let elsewhere = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
     let guesses = (0..500).map(|number| body("admin", &format!("guess number {number}")));
@@ -102,7 +102,7 @@ async fn wrong_passwords_from_one_address_lock_out_no_other_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recreated_user_does_not_accept_the_old_password() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let create =
         |password: &str| format!("{{\"name\": \"ann\", \"password\": \"{password}\", \"roles\": [\"viewer\"]}}");
     let login = |password: &'static str| {
@@ -123,7 +123,7 @@ async fn a_recreated_user_does_not_accept_the_old_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn too_many_wrong_passwords_lock_a_user_out_from_that_address() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let body = "{\"username\": \"admin\", \"password\": \"not this one\"}";
     for _ in 0..5 {
         let (response, _) = cluster.ask("POST", "/api/v1/login", HeaderMap::new(), body).await;

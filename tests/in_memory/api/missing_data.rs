@@ -1,7 +1,7 @@
 //! The list of slaves with missing data, in statements, the renewal view and `status`.
 
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_10};
+use quartermaster_core::domain::state::RULES_10;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
 
@@ -259,7 +259,6 @@ async fn invalid_or_too_many_notices_are_refused() {
 
 #[tokio::test]
 async fn notices_need_rules_11() {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules: RULES_10 });
+    let estate = Estate::under(RULES_10);
     estate.ask(409, "POST notices", json!({"notices": [notice("web-1", "gap")]})).await;
 }

@@ -1,8 +1,7 @@
 //! Tests for the owners of pools, who see their pools and slaves without the `view` permission.
 
 use quartermaster_api::{DialectId, Needs};
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::RULES_7;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};
@@ -114,8 +113,7 @@ async fn choosing_an_owner_needs_the_view_right_and_the_upgrade() {
     estate.ask(200, "PATCH users/ann", json!({"roles": ["editor"]})).await;
     estate.ask_as("ann", 403, "PATCH pools/secret", json!({"owner": "team"})).await;
 
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules: 7 });
+    let estate = Estate::under(RULES_7);
     estate.pool("web", 10, "web-1").await;
     let refusal = estate.ask(409, "PATCH pools/web", json!({"owner": "team"})).await;
     assert!(refusal["error"]["message"].as_str().unwrap().contains("cluster upgrade"), "{refusal}");

@@ -8,7 +8,6 @@ use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::hex;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use serde_json::{Value, json};
 
@@ -30,8 +29,7 @@ struct World {
 
 impl World {
     async fn new() -> World {
-        let world = World { cluster: Cluster::under(FIRST_RULES), now: BEGIN };
-        world.cluster.upgrade();
+        let world = World { cluster: Cluster::new(), now: BEGIN };
         world.write("POST", "keys", json!({"public_key": public_key()})).await;
         for document in ["enterprise", "seats review 2 3"] {
             assert_eq!(world.write("POST", "licenses", license(document)).await, 201);

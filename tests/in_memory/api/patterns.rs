@@ -1,15 +1,13 @@
 //! Tests for slave patterns in pools and in the bindings of users.
 
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::RULES_7;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, REST, lines};
 
 /// Returns a cluster under the rules of version 0.3.
 fn before_patterns() -> Estate {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules: 7 });
+    let estate = Estate::under(RULES_7);
     estate
 }
 

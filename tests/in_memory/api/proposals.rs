@@ -15,7 +15,6 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_replica::Replica;
 use quartermaster_testkit::world::report;
 use tokio::time::Instant;
@@ -29,7 +28,7 @@ fn admin(version: u32) -> Actor {
 
 #[tokio::test]
 async fn a_submission_returns_its_command() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let replica = Replica::InMemory(cluster.in_memory.clone());
     let reports = [report("s1", 1, 5), report("s2", 9, 200)].into();
     for command in [Command::Mark, Command::ReportUsage { reports }] {
@@ -57,7 +56,7 @@ fn stale_call(cluster: &Cluster) -> Call {
 
 #[tokio::test]
 async fn a_caller_with_an_older_credential_version_is_authenticated_again() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let replica = Replica::InMemory(cluster.in_memory.clone());
     let refused = replica.submit(&admin(0), None, &Command::Mark, Instant::now()).await;
     assert_eq!(refused.map(|answer| answer.outcome), Ok(Outcome::Refused(Refusal::CredentialStale)));

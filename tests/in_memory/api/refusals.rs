@@ -1,7 +1,6 @@
 //! Tests for the messages and hints of refusals.
 
 use quartermaster::client::types::Refusal;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_presentation::refusal_messages::describe;
 use serde_json::{Value, json};
 
@@ -14,7 +13,7 @@ async fn error(cluster: &Cluster, user: &str, method: &str, path: &str, body: &s
 
 #[tokio::test]
 async fn creating_a_pool_without_a_license_says_to_install_one() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     cluster.begin();
     for (stack, command) in [("enterprise", "license add FILE"), ("other", "stack list")] {
         let pool = json!({"name": "web", "stack": stack, "quota": 1}).to_string();
@@ -28,7 +27,7 @@ async fn creating_a_pool_without_a_license_says_to_install_one() {
 
 #[tokio::test]
 async fn a_missing_right_is_named() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let user = json!({"name": "ann", "password": PASSWORD, "roles": ["reporter"]}).to_string();
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/users", &user).await.0, 201);
     let error = error(&cluster, "ann", "GET", "pools", "").await;
@@ -38,7 +37,7 @@ async fn a_missing_right_is_named() {
 
 #[tokio::test]
 async fn an_error_that_ends_a_stream_is_a_sentence() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let credentials = super::fixture::basic("admin", PASSWORD);
     let headers = [("authorization", &*credentials), ("content-type", "application/x-ndjson")];
     let headers = headers.map(|(name, value)| (name.parse().expect("a name"), value.parse().expect("a value")));

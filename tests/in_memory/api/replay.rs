@@ -2,7 +2,6 @@
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_testkit::world::{self, report};
 use serde_json::{Value, json};
 
@@ -21,8 +20,7 @@ async fn ask(cluster: &Cluster, user: &str, request: &str, body: impl ToString, 
 
 /// Six days on which 600 of 1,024 bytes are used, and both seats taken. Also returns the ids of the two licenses.
 async fn used() -> (Cluster, Vec<String>) {
-    let (cluster, mut ids) = (Cluster::under(FIRST_RULES), Vec::new());
-    cluster.upgrade();
+    let (cluster, mut ids) = (Cluster::new(), Vec::new());
     ask(&cluster, "admin", "POST keys", json!({"public_key": public_key(), "label": "issuer"}), 201).await;
     for words in ["enterprise 1KB", "seats review 2 0"] {
         let installed = ask(&cluster, "admin", "POST licenses", license(words), 201).await;

@@ -1,6 +1,5 @@
 //! Reports that agents resend after a restore are counted, even after newer ones.
 
-use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::{Value, json};
 
 use super::fixture::Cluster;
@@ -18,7 +17,7 @@ async fn report(cluster: &Cluster, sequences: impl Iterator<Item = u64>) -> Vec<
 
 #[tokio::test]
 async fn resent_reports_are_counted_once_after_newer_ones() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     report(&cluster, 1..=5).await;
     assert_eq!(report(&cluster, std::iter::once(401)).await, ["accepted"]);
     for (first, new) in (6..=400).step_by(79).zip(402..) {

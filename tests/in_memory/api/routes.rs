@@ -9,7 +9,6 @@ use hyper::HeaderMap;
 use quartermaster_api::router::Route;
 use quartermaster_api::{DialectId, Needs};
 use quartermaster_core::domain::cluster::builtin_roles;
-use quartermaster_core::domain::state::FIRST_RULES;
 
 use super::fixture::{Cluster, PASSWORD, basic};
 
@@ -39,7 +38,7 @@ const PUBLIC: [&str; 9] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_public_routes_work_without_credentials() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let public: BTreeSet<&str> =
         routes().filter(|(_, route, _)| route.needs == Needs::Public).map(|(_, route, _)| route.path).collect();
     assert!(public.iter().eq(&PUBLIC), "{public:?}");
@@ -75,7 +74,7 @@ const NO_RIGHT: [&str; 6] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_can_call_exactly_the_routes_of_its_rights() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     for (role, rights) in builtin_roles() {
         let body = format!("{{\"name\": \"u-{role}\", \"password\": \"{PASSWORD}\", \"roles\": [\"{role}\"]}}");
         let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users", &body).await;
@@ -91,7 +90,7 @@ async fn a_role_can_call_exactly_the_routes_of_its_rights() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_body_or_query_causes_a_5xx() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let deep = format!("{}1{}", "[".repeat(1_000), "]".repeat(1_000));
     let bodies = [
         "",
@@ -179,7 +178,7 @@ fn the_client_has_exactly_one_entry_for_each_native_route() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_nuix_route_responds_alike_without_its_prefix() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let too_large = " ".repeat(2 << 20);
     for (_, route, path) in routes().filter(|(dialect, ..)| *dialect == DialectId::Nuix) {
         let bare = path.strip_prefix("/svc").expect("has the prefix");
@@ -197,7 +196,7 @@ async fn every_nuix_route_responds_alike_without_its_prefix() {
 
 #[tokio::test]
 async fn a_404_names_the_routes_that_differ_only_by_their_prefix() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     for (method, path, expected) in [
         ("GET", "/licenser/stacks/enterprise", Some("/api/v1/stacks/{id} or /services/licenser/stacks/{name}")),
         ("GET", "/api/whoami", Some("/api/v1/whoami")),
@@ -224,7 +223,7 @@ async fn a_404_names_the_routes_that_differ_only_by_their_prefix() {
 
 #[tokio::test]
 async fn the_older_license_path_of_elasticsearch_is_an_alias() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     cluster.begin();
     for method in ["GET", "DELETE"] {
         let alias = cluster.ask_as("admin", method, "/_xpack/license", "").await;

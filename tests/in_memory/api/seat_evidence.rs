@@ -3,8 +3,7 @@
 use hyper::HeaderMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::FIRST_RULES;
-use quartermaster_testkit::world::{seats, system};
+use quartermaster_testkit::world::seats;
 use quartermaster_types::api::Seat;
 use serde_json::{Value, json};
 
@@ -107,8 +106,7 @@ async fn a_refused_job_keeps_its_place_and_a_successful_one_does_not() {
 }
 
 async fn bound_under(rules: u32, issued: u64) -> Estate {
-    let estate = Estate::under(FIRST_RULES);
-    estate.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules });
+    let estate = Estate::under(rules);
     bind(&estate, 200, "sim", 0).await;
     read(&estate, issued, 0, &[]).await;
     estate

@@ -6,7 +6,7 @@ use quartermaster_api::native::journal_view;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::name::hex;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::history;
 
 use super::fixture::{Cluster, PASSWORD};
@@ -30,7 +30,7 @@ const PATHS: [&str; 12] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_secret_appears_in_any_response() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let key = serde_json::json!({"public_key": public_key()}).to_string();
     let document = license("enterprise");
     let secret = "a secret that nobody may see";
@@ -75,7 +75,7 @@ async fn no_secret_appears_in_any_response() {
 /// As these vendors document, anyone who may view a license also gets its text, but lists omit it.
 #[tokio::test(flavor = "multi_thread")]
 async fn viewers_get_the_license_text_where_the_vendor_api_includes_it() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let redis = signed("redis shards_limit = 4; expiration_date = \"2999-01-01T00:00:00Z\"");
     let immuta = signed(
         "immuta uuid = \"4ceaf808-5d3c-4a51-8f0e-1d4a753fc5a0\"; seats = 20; expires = \"2027-09-09T00:00:00Z\"",
@@ -108,7 +108,7 @@ proptest! {
 
     #[test]
     fn no_record_of_any_history_shows_a_password_hash_or_a_license_text(steps in vec(history::step(), 1..60)) {
-        let (world, _) = history::run(FIRST_RULES, &steps);
+        let (world, _) = history::run(NEWEST_RULES, &steps);
         for stored in &world.journal {
             let record = Record::decode(&stored.bytes).expect("a record");
             let shown = serde_json::to_string(&journal_view::record(stored, &record, &world.ledger.state)).expect("JSON");

@@ -1,9 +1,7 @@
 //! Tests for what is concluded about sources: verdicts, shared licenses, and one attention item per cause.
 
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::RULES_7;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
-use quartermaster_testkit::world::system;
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};
@@ -62,8 +60,7 @@ async fn a_verdict_outlasts_failed_readings_and_restarts() {
 
 #[tokio::test]
 async fn before_rules_8_a_violation_is_a_problem_and_a_counter_keeps_its_last_value() {
-    let estate = Estate::under(FIRST_RULES);
-    estate.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules: 7 });
+    let estate = Estate::under(RULES_7);
     post(&estate, "s", reading(9, &warned(1))).await;
     post(&estate, "s", reading(4, &warned(5))).await;
     let source = estate.get("sources/s").await;

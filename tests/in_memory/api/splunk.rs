@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::HeaderMap;
 use quartermaster_api::splunk::routes::{COMMON_ARGS, ENDPOINTS, Endpoint, LIST_ARGS};
-use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::Value;
 
 use super::fixture::{Cluster, PASSWORD, basic};
@@ -13,7 +12,7 @@ use super::transcripts::{form_value, license, public_key};
 
 /// A cluster with a license, a sized pool and a slave that has reported too much.
 async fn cluster_with_usage() -> Cluster {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let key = serde_json::json!({"public_key": public_key(), "label": "test issuer"}).to_string();
     created(&cluster, "/api/v1/keys", &key).await;
     let payload = format!("name=a.lic&payload={}", form_value(&license("enterprise 1MB")));

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_7};
+use quartermaster_core::domain::state::RULES_7;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -58,8 +57,7 @@ async fn a_restricted_token_creates_no_credential() {
 
 #[tokio::test]
 async fn nothing_new_is_written_before_rules_8() {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules: RULES_7 });
+    let estate = Estate::under(RULES_7);
     let token = create(&estate, json!({"restricted": false})).await;
     let seq = estate.cluster.in_memory.view().state.heads.seq;
     let refused = estate.ask(409, "POST tokens", json!({"restricted": true})).await;

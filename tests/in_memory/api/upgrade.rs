@@ -22,12 +22,6 @@ fn headers(reason: &'static str) -> HeaderMap {
     headers
 }
 
-fn upgraded() -> Cluster {
-    let cluster = Cluster::under(FIRST_RULES);
-    cluster.upgrade();
-    cluster
-}
-
 #[tokio::test]
 async fn a_reason_is_refused_until_every_node_can_record_it() {
     let cluster = Cluster::under(FIRST_RULES);
@@ -41,7 +35,7 @@ async fn a_reason_is_refused_until_every_node_can_record_it() {
 
 #[tokio::test]
 async fn a_response_names_its_record_and_the_record_holds_the_origin() {
-    let cluster = upgraded();
+    let cluster = Cluster::new();
     for (days, status) in [("40", 200), ("5000", 422)] {
         let body = format!("{{\"retention_days\":{days}}}");
         let (response, text) = cluster.ask("PATCH", "/api/v1/settings", headers("order 4711 für Köln"), &body).await;
@@ -74,7 +68,7 @@ async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
     ] {
         let claims = ClaimsFile::parse(&claims.to_string()).expect("claims");
         let document = sign(Format::Native, &key, claims, Moment(BEGIN)).expect("signed");
-        for (cluster, status) in [(Cluster::under(FIRST_RULES), 409), (upgraded(), afterwards)] {
+        for (cluster, status) in [(Cluster::under(FIRST_RULES), 409), (Cluster::new(), afterwards)] {
             cluster
                 .ask(
                     "POST",
@@ -92,7 +86,7 @@ async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
 
 #[tokio::test]
 async fn a_reason_is_one_short_line() {
-    let cluster = upgraded();
+    let cluster = Cluster::new();
     let long: &'static str = "x".repeat(501).leak();
     let (response, text) = cluster.ask("PATCH", "/api/v1/settings", headers(long), "{\"retention_days\":40}").await;
     assert_eq!(response.status, 400, "{text}");
@@ -101,7 +95,7 @@ async fn a_reason_is_one_short_line() {
 #[tokio::test]
 async fn a_login_without_a_type_takes_the_first_one_with_a_free_seat() {
     for (cluster, wanted) in
-        [(Cluster::under(FIRST_RULES), ["desktop", "", ""]), (upgraded(), ["desktop", "review", ""])]
+        [(Cluster::under(FIRST_RULES), ["desktop", "", ""]), (Cluster::new(), ["desktop", "review", ""])]
     {
         let key = json!({"public_key": public_key(), "label": "issuer"}).to_string();
         let user = json!({"name": "ann", "password": PASSWORD, "roles": ["seat_holder"]}).to_string();

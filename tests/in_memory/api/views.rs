@@ -12,7 +12,6 @@ use quartermaster_api::request::{Body, Head, Raw};
 use quartermaster_api::router::PathParams;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::BuiltinGrant;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_replica::Consistency;
 use tokio::time::Instant;
 
@@ -20,7 +19,7 @@ use super::fixture::{Cluster, PASSWORD};
 
 #[tokio::test]
 async fn a_write_releases_its_view() {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let peer = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let raw = Raw { method: Method::POST, path: "/".to_owned(), query: String::new(), headers: HeaderMap::new() };
     let (head, malformed) = Head::of(raw, peer, Instant::now());

@@ -6,7 +6,7 @@ use quartermaster_core::domain::account::oidc::sign_in::{Holder, SignIn};
 use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, TrustRule};
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, RULES_8};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8};
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 
@@ -16,8 +16,7 @@ use super::tokens::ask;
 
 /// Returns an estate with the user `ann`, in which session 1 holds the only seat.
 async fn busy_estate(rules: u32) -> Estate {
-    let estate = Estate::under(FIRST_RULES);
-    estate.run(Command::UpgradeRules { rules });
+    let estate = Estate::under(rules);
     estate.install(seats("seats", "sim", 1, 0));
     estate.ask(200, "PATCH seats/sim", json!({"lease_ms": DAY, "place_ms": DAY})).await;
     estate.ask(201, "POST sessions", json!({"type": "sim"})).await;

@@ -11,7 +11,7 @@ use quartermaster_core::domain::engine::record::{Outcome, StoredRecord};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::batch::ReportBatch;
 use quartermaster_presentation::audit::VerifyError;
@@ -146,8 +146,7 @@ impl Audited for World {
 
 /// Five days. On the first, `bytes` of 100 are used, and two people find the only seat taken.
 fn dispute(bytes: u64) -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.upgrade();
+    let mut world = World::licensed(100);
     world.must(Command::InstallLicense { license: Box::new(seats("seats", "review", 1, 0)), replaced: None });
     for user in ["the-holder", "the-claimant", "a-bystander"] {
         world.hires(user);

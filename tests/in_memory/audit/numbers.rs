@@ -17,7 +17,7 @@ use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::day;
 use quartermaster_presentation::audit::report::{Scope, verify};
 use quartermaster_testkit::history::seats::history;
-use quartermaster_testkit::history::{Step, Who, run, step};
+use quartermaster_testkit::history::{Step, run, step};
 use quartermaster_testkit::world::{DAY_MS, START, World, license, seats, source_reading, stamp, system};
 
 use super::{Audited as _, Keys, dispute, files};
@@ -33,8 +33,7 @@ fn verified(world: &World, scope: Scope) -> BTreeMap<String, String> {
 
 #[test]
 fn bound_seats_are_neither_owned_nor_overused() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.upgrade();
+    let mut world = World::licensed(100);
     let binding = Binding { source: "eda".into(), feature: "simulator".into(), spare: 0 };
     world.must(Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding, reservations: None }));
     world.must(Command::InstallLicense { license: Box::new(seats("own", "licensed-type", 1, 0)), replaced: None });
@@ -98,7 +97,7 @@ fn the_period_is_summed_up() {
 
 #[test]
 fn licenses_are_listed_for_their_validity_period() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
+    let mut world = World::licensed(100);
     let (starts, expires) = (Moment(START + DAY_MS / 4), Moment(START + 9 * DAY_MS / 4));
     for license in [License { starts, expires, ..license("term", 5) }, license("gone", 7)] {
         world.now += 1_000;
@@ -133,8 +132,7 @@ fn usage_with_a_wrong_date_is_reported_on_the_correct_day() {
 
 #[test]
 fn after_time_was_set_back_no_license_is_owned_twice() {
-    let mut world = World::under(FIRST_RULES);
-    world.upgrade();
+    let mut world = World::new();
     let renewal = Moment(START + 18 * DAY_MS);
     world.must(Command::InstallLicense {
         license: Box::new(License { expires: renewal, ..license("old", 100) }),
@@ -158,7 +156,7 @@ fn after_time_was_set_back_no_license_is_owned_twice() {
 
 #[test]
 fn a_license_within_an_outage_is_listed_for_its_own_days() {
-    let mut world = World::under(FIRST_RULES);
+    let mut world = World::new();
     let (starts, expires) = (Moment(START + DAY_MS), Moment(START + 5 * DAY_MS / 2));
     world.must(Command::InstallLicense {
         license: Box::new(License { starts, expires, ..license("short", 5) }),
@@ -208,7 +206,7 @@ fn days_lost_in_a_restore_are_not_reported_as_an_outage() {
 
 #[test]
 fn user_text_is_escaped_in_reports() {
-    let mut world = World::under(FIRST_RULES);
+    let mut world = World::new();
     world.must(Command::InstallLicense { license: Box::new(license("=1+1<script>", 5)), replaced: None });
     let report = verified(&world, world.everything());
     assert!(report["licenses.csv"].contains(",\"'=1+1<script>\","));
@@ -216,10 +214,8 @@ fn user_text_is_escaped_in_reports() {
 }
 
 /// Compares a report, made from audit records long after, with what all records gave at the time.
-fn check(steps: Vec<Step>) {
-    let intents = vec![(Who::System, None, Command::UpgradeRules { rules: NEWEST_RULES })];
-    let (mut world, _) =
-        run(FIRST_RULES, &[Step { clock: 0, intents, again: false }].into_iter().chain(steps).collect::<Vec<_>>());
+fn check(steps: &[Step]) {
+    let (mut world, _) = run(NEWEST_RULES, steps);
     world.days_pass(40);
     let (mut ledger, mut volume, mut peaks) = (Ledger::new(), BTreeMap::new(), BTreeMap::new());
     for stored in &world.journal {
@@ -255,6 +251,6 @@ proptest! {
 
     #[test]
     fn the_report_matches_any_history(steps in prop_oneof![vec(step(), 1..60), history()]) {
-        check(steps);
+        check(&steps);
     }
 }

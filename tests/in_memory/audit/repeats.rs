@@ -2,7 +2,6 @@
 
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::audit::report::{Scope, verify};
 use quartermaster_testkit::world::{DAY_MS, World, seats, stamp};
@@ -27,8 +26,7 @@ fn retry(world: &mut World, times: usize) {
 }
 
 fn world() -> World {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.upgrade();
+    let mut world = World::licensed(100);
     world.must(Command::InstallLicense { license: Box::new(seats("seats", "review", 1, 0)), replaced: None });
     ["holder", "impatient"].into_iter().for_each(|user| world.hires(user));
     world

@@ -9,7 +9,6 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::projection::usage::slave_usage::SlaveDays;
 use quartermaster_core::projection::usage::{UsageHistory, totals_on};
 use quartermaster_core::projection::what_if::seats::SeatReplay;
@@ -36,10 +35,9 @@ fn records(world: &World) -> impl Iterator<Item = Record> {
 }
 
 fn check_volume(quota: u64, days: &[[u64; 3]]) {
-    let [mut real, mut other] = [(); 2].map(|()| World::licensed_under(FIRST_RULES, 100));
+    let [mut real, mut other] = [(); 2].map(|()| World::licensed(100));
     other.must(web(quota));
     for world in [&mut real, &mut other] {
-        world.upgrade();
         for [one, two, late] in days {
             world.uses("S1", *one, 0);
             world.uses("S2", *two, 0);
@@ -68,7 +66,7 @@ fn check_volume(quota: u64, days: &[[u64; 3]]) {
 /// In each step, a new user takes a seat, and an earlier one may return theirs or lose their account.
 fn check_seats(steps: &[(u64, usize, bool)]) {
     let (small, extra) = (seats("small", "review", 3, 6), seats("extra", "review", 50, 200));
-    let [mut real, mut other] = [(); 2].map(|()| World::under(FIRST_RULES));
+    let [mut real, mut other] = [(); 2].map(|()| World::new());
     real.must(Command::InstallLicense { license: Box::new(extra.clone()), replaced: None });
     for world in [&mut real, &mut other] {
         world.must(Command::InstallLicense { license: Box::new(small.clone()), replaced: None });
@@ -108,7 +106,7 @@ proptest! {
 
 #[test]
 fn without_bytes_by_slave_a_day_stays_in_its_pool() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
+    let mut world = World::licensed(100);
     world.uses("S1", 80, 0);
     world.days_pass(1);
     let before = world.ledger.state.clone();
@@ -120,8 +118,7 @@ fn without_bytes_by_slave_a_day_stays_in_its_pool() {
 
 #[test]
 fn without_bytes_by_slave_a_day_follows_its_pool_when_that_is_created_again() {
-    let mut world = World::licensed_under(FIRST_RULES, 100);
-    world.upgrade();
+    let mut world = World::licensed(100);
     world.must(web(10));
     world.uses("S1", 20, 0);
     world.days_pass(1);

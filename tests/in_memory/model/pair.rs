@@ -18,7 +18,7 @@ use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::{FIRST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Moment, Stamp};
 use quartermaster_presentation::audit::report::verify;
 use quartermaster_replica::{Replica, next_calendar};
@@ -55,10 +55,9 @@ impl Pair {
     /// In UTC, at 10:00 on 22 November 2026.
     pub(super) fn new(rules: u32) -> Pair {
         let (Cluster { in_memory, .. }, keys) =
-            (Cluster::under(FIRST_RULES), Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100));
+            (Cluster::under(rules), Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100));
         let mut context = Context::new(Replica::InMemory(in_memory.clone()), Limits::default());
         context.signer = Some(CurrentSigner::new(Arc::new(keys.signer)));
-        in_memory.submit(system(), None, Command::UpgradeRules { rules });
         let cluster = Cluster { in_memory, context: Arc::new(context) };
         let mut model = Model::new(BEGIN);
         model.awaits_renewals = rules >= 11;

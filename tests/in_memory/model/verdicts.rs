@@ -12,14 +12,13 @@ use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::demand::PastDemand;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::of_loss;
 use quartermaster_core::projection::license::expiry::Coverage;
 use quartermaster_testkit::seeds;
-use quartermaster_testkit::world::{DAY_MS, START, World, license, report, seats, system};
+use quartermaster_testkit::world::{DAY_MS, START, World, license, report, seats};
 use quartermaster_types::api::{Sufficiency, Verdict};
 
 use super::history::Dice;
@@ -60,8 +59,7 @@ impl Run {
     fn play(seed: u64, is_idle: bool, variant: Variant) -> Run {
         let mut dice = Dice(seed);
         let extra = if is_idle { 1_000 } else { 0 };
-        let mut world = World::licensed_under(FIRST_RULES, extra + 30 + dice.below(100));
-        world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+        let world = World::licensed(extra + 30 + dice.below(100));
 
         let permanent = seats("base", "sim", extra + 1 + dice.below(10), extra + 2 + dice.below(20));
         let expiring = [seats("more", "sim", 1 + dice.below(6), dice.below(12)), license("volume", 60)];

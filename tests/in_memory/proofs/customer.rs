@@ -14,7 +14,7 @@ use quartermaster_core::domain::license::{Format, LicenseId};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, State};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_core::signing::claims::ClaimsFile;
@@ -67,14 +67,13 @@ pub(super) struct Customer {
 
 impl Customer {
     pub(super) fn new(rules: u32) -> Customer {
-        let Cluster { in_memory, .. } = Cluster::under(FIRST_RULES);
+        let Cluster { in_memory, .. } = Cluster::under(rules);
         let keys = Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100);
         let mut context = Context::new(Replica::InMemory(in_memory.clone()), Limits::default());
         context.signer = Some(CurrentSigner::new(Arc::new(keys.signer)));
         let (token, hash) = token::fresh().expect("a token");
         let (cluster, site) = (Cluster { in_memory, context: Arc::new(context) }, site(&keys.ca).expect("a site"));
         let customer = Customer { cluster, token, site: hex(&site), now: BEGIN, ahead: 0 };
-        customer.adopt(rules);
         assert!(customer.accepts(Command::TrustKey(vendor().public().expect("a key").trusted("vendor".into()))));
         let (user, kind, label, ttl_ms) = ("admin".into(), TokenKind::Api, "".into(), 366 * DAY);
         assert!(customer.accepts(Command::User(UserCommand::CreateToken { user, hash, kind, label, ttl_ms })));

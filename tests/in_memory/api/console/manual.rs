@@ -1,7 +1,6 @@
 //! Rendering, redirects and search, with a small manual. `tests/processes/api/manual.rs` checks the real one.
 
 use quartermaster_console::{Console, Manual, ManualEntry};
-use quartermaster_core::domain::state::FIRST_RULES;
 
 use super::{Answer, Cluster, Desk, between, encode};
 
@@ -37,7 +36,7 @@ const MANUAL: Manual = Manual {
 };
 
 async fn get(manual: Manual, name: &str) -> Answer {
-    let cluster = Cluster::under(FIRST_RULES);
+    let cluster = Cluster::new();
     let desk = Desk { console: Console::new(cluster.context.clone(), manual), cluster, cookie: String::new() };
     desk.get(&format!("/ui/manual/{name}")).await
 }

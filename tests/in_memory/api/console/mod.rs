@@ -23,7 +23,6 @@ use quartermaster_api::request::{Head, Raw, Request};
 use quartermaster_api::response::Content;
 use quartermaster_console::{Console, Manual};
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -123,8 +122,7 @@ impl Answer {
 impl Desk {
     /// Signs in to a cluster that has not been used yet.
     async fn empty() -> Desk {
-        let cluster = Cluster::under(FIRST_RULES);
-        cluster.upgrade();
+        let cluster = Cluster::new();
         cluster.begin();
         let mut desk =
             Desk { console: Console::new(cluster.context.clone(), Manual::default()), cluster, cookie: String::new() };

@@ -222,7 +222,6 @@ async fn today_shows_the_five_fullest_sources_instead_of_the_first_steps() {
 #[tokio::test]
 async fn a_source_page_shows_the_verdict_as_text() {
     let desk = Desk::new().await;
-    desk.cluster.upgrade();
     let report = r#"{"kind": "splunk",
         "licenses": [{"id": "a", "label": "Logs", "kind": "gold", "meter": "m", "amount": 5, "unit": "nodes"}],
         "meters": [{"name": "m", "unit": "nodes", "daily": false, "limit": 5, "used": 4}],
@@ -239,7 +238,6 @@ async fn a_source_page_shows_the_verdict_as_text() {
 #[tokio::test]
 async fn a_source_page_shows_licenses_usage_and_history() {
     let desk = Desk::new().await;
-    desk.cluster.upgrade();
     let license = r#"{"id": "a", "label": "<i>Logs", "kind": "gold", "meter": "nodes", "amount": 5, "unit": "nodes"}"#;
     let meter = r#"{"name": "nodes", "unit": "nodes", "daily": false, "limit": 5, "used": 4}"#;
     let report = format!(r#"{{"kind": "elastic", "licenses": [{license}], "meters": [{meter}]}}"#);
@@ -257,7 +255,6 @@ async fn a_source_page_shows_licenses_usage_and_history() {
 #[tokio::test]
 async fn a_features_page_shows_its_holders() {
     let desk = Desk::new().await;
-    desk.cluster.upgrade();
     let report = r#"{"kind": "rlm", "licenses": [], "holders": {"interval_ms": 30000, "hosts": {"a": {"<i>desk": 4}}},
         "meters": [{"name": "a", "unit": "seats", "daily": false, "limit": 5, "used": 4}]}"#;
     assert_eq!(desk.cluster.ask_as("admin", "POST", "/api/v1/sources/eda/readings", report).await.0, 204);

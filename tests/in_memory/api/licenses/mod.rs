@@ -11,7 +11,6 @@ mod warnings;
 use hyper::HeaderMap;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::signing;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -36,9 +35,8 @@ struct Installed {
 
 impl Site {
     async fn new() -> Site {
-        let estate = Estate::without_licenses(FIRST_RULES);
+        let estate = Estate::without_licenses();
         estate.cluster.begin();
-        estate.cluster.upgrade();
         for format in [Format::Native, Format::Elastic] {
             let public_key = key(format).public().expect("a key").to_pem();
             estate.ask(201, "POST keys", json!({"public_key": public_key, "label": "issuer"})).await;

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use hyper::HeaderMap;
 use quartermaster_api::Needs;
 use quartermaster_api::native::routes::ROUTES;
-use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::Value;
 
 use super::markdown::table;
@@ -30,7 +29,7 @@ fn pages(directory: &Path) -> Vec<PathBuf> {
 async fn every_route_that_the_manual_names_is_documented() {
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a value"));
-    let (_, document) = Cluster::under(FIRST_RULES).ask("GET", "/api/v1/openapi.json", headers, "").await;
+    let (_, document) = Cluster::new().ask("GET", "/api/v1/openapi.json", headers, "").await;
     let document: Value = serde_json::from_str(&document).expect("JSON");
     let known: Vec<Vec<&str>> =
         document["paths"].as_object().expect("paths").keys().map(|path| path.split('/').collect()).collect();

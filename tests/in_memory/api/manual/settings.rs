@@ -1,7 +1,6 @@
 //! The settings of nodes, clients, the cluster, providers and the agent.
 
 use quartermaster_core::domain::cluster::policy::Policy;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_presentation::settings::{SETTINGS, Setting, Unit};
 use quartermaster_server::config::Settings as NodeSettings;
 use serde_json::{Value, json};
@@ -49,8 +48,7 @@ async fn range(cluster: &Cluster, setting: &Setting) -> String {
 }
 
 async fn cluster_settings() -> String {
-    let cluster = Cluster::under(FIRST_RULES);
-    cluster.upgrade();
+    let cluster = Cluster::new();
     let defaults = request(&cluster, "GET", "").await;
 
     let mut rows = Vec::new();
