@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use quartermaster_api::offload::Offload;
 use quartermaster_replica::Readers;
+use rustix::process::{getpriority_process, setpriority_process};
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Up to this number of cores, the replica's own thread also serves the connections: passing requests between threads
@@ -16,6 +17,10 @@ use tokio::runtime::{Builder, Handle, Runtime};
 const FEW_CORES: usize = 2;
 /// Maximum default number of request threads.
 const MAX_REQUEST_THREADS: usize = 8;
+/// The increase in the nice value of the threads for slow requests, if there are request threads. They can then occupy
+/// all cores, and at the same priority, each change of threads in a report would wait for the end of a time slice. On a
+/// core that they share with another thread, they still get a quarter of the time.
+const SLOW_NICE: i32 = 5;
 
 /// A node's runtimes, apart from the replica's.
 pub struct Threads {
@@ -32,8 +37,26 @@ impl Threads {
     /// Fails if a runtime cannot be created.
     pub fn start(request_threads: Option<usize>) -> io::Result<Threads> {
         let count = request_threads.unwrap_or_else(default_count);
-        let requests = if count == 0 { None } else { Some(runtime("requests", count)?) };
-        Ok(Threads { count, requests, slow_requests: runtime("slow-requests", count.max(1))? })
+        let mut slow_requests = builder("slow-requests", count.max(1));
+        if count == 0 {
+            return Ok(Threads { count, requests: None, slow_requests: slow_requests.build()? });
+        }
+
+        // Only Linux sets the priority per thread. Elsewhere this would slow down the whole process.
+        if cfg!(target_os = "linux")
+            && let Ok(nice) = getpriority_process(None)
+        {
+            slow_requests.on_thread_start(move || {
+                if let Err(error) = setpriority_process(None, nice + SLOW_NICE) {
+                    tracing::debug!(%error, "cannot lower the priority of slow requests");
+                }
+            });
+        }
+        Ok(Threads {
+            count,
+            requests: Some(builder("requests", count).build()?),
+            slow_requests: slow_requests.build()?,
+        })
     }
 
     /// Returns the number of request threads.
@@ -84,8 +107,10 @@ impl Threads {
     }
 }
 
-fn runtime(name: &str, threads: usize) -> io::Result<Runtime> {
-    Builder::new_multi_thread().worker_threads(threads).thread_name(name).enable_all().build()
+fn builder(name: &str, threads: usize) -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(threads).thread_name(name).enable_all();
+    builder
 }
 
 /// Returns the default number of request threads, which leaves one core to the replica.
@@ -93,5 +118,25 @@ fn default_count() -> usize {
     match std::thread::available_parallelism().map_or(1, usize::from) {
         ..=FEW_CORES => 0,
         cores => (cores - 1).min(MAX_REQUEST_THREADS),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn nice_on(runtime: &Runtime) -> i32 {
+        runtime.block_on(runtime.spawn(async { getpriority_process(None).unwrap() })).unwrap()
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn slow_requests_have_a_lower_priority_only_beside_request_threads() {
+        let own = getpriority_process(None).unwrap();
+        let threads = Threads::start(Some(3)).unwrap();
+        assert_eq!(nice_on(threads.requests.as_ref().unwrap()), own);
+        assert_eq!(nice_on(threads.slow_runtime()), (own + SLOW_NICE).min(19));
+
+        assert_eq!(nice_on(Threads::start(Some(0)).unwrap().slow_runtime()), own);
     }
 }
