@@ -69,7 +69,7 @@ pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
 pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
     let mut was_lost = false;
     loop {
-        let has_failed = shared.reads.fresh(&shared, Instant::now() + CONFIRM_TIMEOUT).await.is_err();
+        let has_failed = shared.reads.catch_up(Instant::now() + CONFIRM_TIMEOUT).await.is_err();
         let lost = stats::quorum_lost(&shared);
         shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
         let follows_confirmed_leader = !has_failed && lost.is_none() && !shared.leads();

@@ -249,12 +249,12 @@ impl Cluster {
             Consistency::Linearizable => {
                 let shared = self.serving()?;
                 shared.check_quorum()?;
-                let published = shared.reads.fresh(shared, deadline).await?;
-                Ok(View::new(&published, Duration::ZERO).at(shared.clock.now()))
+                shared.reads.catch_up(deadline).await?;
+                Ok(shared.published.view(shared.clock.now(), Duration::ZERO))
             }
             Consistency::Stale => {
                 let shared = self.readable()?;
-                Ok(View::new(&shared.published.newest(), stats::age(shared)).at(shared.clock.now()))
+                Ok(shared.published.view(shared.clock.now(), stats::age(shared)))
             }
         }
     }

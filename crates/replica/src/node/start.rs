@@ -367,7 +367,7 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
 
     // A linearizable read only succeeds once this node has applied everything that was committed before it, and has
     // checked cluster time against the peers' clocks.
-    while shared.reads.fresh(&shared, Instant::now() + ATTEMPT_TIMEOUT).await.is_err() {
+    while shared.reads.catch_up(Instant::now() + ATTEMPT_TIMEOUT).await.is_err() {
         if !shared.phase.borrow().runs() {
             return;
         }

@@ -11,7 +11,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Duration, Instant, timeout, timeout_at};
 
 use super::leadership;
-use super::published_state::FrozenState;
 use crate::cluster::clock_sync;
 use crate::log::LogHandle;
 use crate::node::shared::{Leadership, Shared};
@@ -42,15 +41,15 @@ pub(crate) fn queue() -> (Reads, ReadQueue) {
 }
 
 impl Reads {
-    /// Returns a state that includes every write that any node acknowledged before this call.
+    /// Waits until the published state includes every write that any node acknowledged before this call.
     ///
     /// # Errors
     /// Fails if no quorum confirms the read before `deadline`.
-    pub(crate) async fn fresh(&self, shared: &Shared, deadline: Instant) -> Result<Arc<FrozenState>, Unavailable> {
+    pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), Unavailable> {
         let (ready, wait) = oneshot::channel();
         self.waiting.send(ready).map_err(|_gone| Unavailable::NotServing("it is stopping".to_owned()))?;
         match timeout_at(deadline, wait).await {
-            Ok(Ok(())) => Ok(shared.published.newest()),
+            Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(Unavailable::NotServing("it is stopping".to_owned())),
             Err(_) => Err(Unavailable::NoLeader),
         }

@@ -10,10 +10,12 @@ use std::time::Duration;
 use openraft::alias::{LogIdOf, StoredMembershipOf};
 use parking_lot::{RwLock, RwLockWriteGuard};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::usage::UsageHistory;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::view::View;
 use crate::ignore;
 use crate::types::TypeConfig;
 
@@ -48,9 +50,17 @@ pub enum Readers {
     SameThread,
 }
 
+/// The newest state, as it was published and as requests last saw it.
+#[derive(Default)]
+struct Newest {
+    frozen: Arc<FrozenState>,
+    /// The copy that the last view has advanced to its time, if the state was too old to be used as it is.
+    advanced: Option<Arc<State>>,
+}
+
 /// The published state. The state machine replaces it, and readers take references to it.
 pub(crate) struct PublishedState {
-    newest: RwLock<Arc<FrozenState>>,
+    newest: RwLock<Newest>,
     readers: Readers,
     applied: watch::Sender<u64>,
     /// The last time that this node's state was known to be up to date.
@@ -62,13 +72,41 @@ impl PublishedState {
     #[must_use]
     pub(crate) fn new(first: FrozenState, readers: Readers) -> PublishedState {
         let applied = watch::Sender::new(first.index());
-        PublishedState { newest: RwLock::new(Arc::new(first)), readers, applied, fresh: RwLock::new(Instant::now()) }
+        let newest = RwLock::new(Newest { frozen: Arc::new(first), advanced: None });
+        PublishedState { newest, readers, applied, fresh: RwLock::new(Instant::now()) }
     }
 
     /// Returns the newest state.
     #[must_use]
     pub(crate) fn newest(&self) -> Arc<FrozenState> {
-        Arc::clone(&self.newest.read())
+        Arc::clone(&self.newest.read().frozen)
+    }
+
+    /// Returns a view of the newest state at the time `now`.
+    ///
+    /// While nothing is written, each view needs a copy of the state with another time. A copy updates the reference
+    /// count of every collection, for which all request threads would compete, so the views of one millisecond share it.
+    pub(crate) fn view(&self, now: Moment, age: Duration) -> View {
+        let newest = self.newest.read();
+        if let Some(state) = newest.advanced.as_ref().filter(|state| state.now == now) {
+            return View { state: Arc::clone(state), usage: Arc::clone(&newest.frozen.usage), age };
+        }
+
+        let view = View::new(&newest.frozen, age);
+        if view.is_current(now) {
+            return view;
+        }
+        let frozen = Arc::clone(&newest.frozen);
+        drop(newest);
+
+        // The copy must not be kept if a newer state has been published in the meantime.
+        let view = view.exactly_at(now);
+        if let Some(mut newest) = self.newest.try_write()
+            && Arc::ptr_eq(&newest.frozen, &frozen)
+        {
+            newest.advanced = Some(Arc::clone(&view.state));
+        }
+        view
     }
 
     /// Begins an update of the published state. The caller must finish it with [`StateUpdate::publish`], unless the
@@ -78,8 +116,8 @@ impl PublishedState {
             Readers::OtherThreads => None,
             Readers::SameThread => {
                 let mut held = self.newest.write();
-                // Drop the published reference. No reader sees the placeholder while the lock is held.
-                *held = Arc::default();
+                // Drop the published references. No reader sees the placeholder while the lock is held.
+                *held = Newest::default();
                 Some(held)
             }
         };
@@ -126,7 +164,7 @@ impl PublishedState {
 pub(crate) struct StateUpdate<'a> {
     published: &'a PublishedState,
     /// With [`Readers::SameThread`], the lock that keeps readers out while no state is published.
-    held: Option<RwLockWriteGuard<'a, Arc<FrozenState>>>,
+    held: Option<RwLockWriteGuard<'a, Newest>>,
 }
 
 impl StateUpdate<'_> {
@@ -134,6 +172,7 @@ impl StateUpdate<'_> {
     pub(crate) fn publish(self, newer: Arc<FrozenState>) {
         let StateUpdate { published, held } = self;
         let index = newer.index();
+        let newer = Newest { frozen: newer, advanced: None };
         let older = std::mem::replace(&mut *held.unwrap_or_else(|| published.newest.write()), newer);
         published.applied.send_replace(index);
 
@@ -174,6 +213,21 @@ mod tests {
         assert_eq!(Arc::strong_count(&first.state), 1);
         update.publish(at(2));
         assert_eq!(seen(&published), 2);
+    }
+
+    #[test]
+    fn views_share_an_advanced_state_until_the_time_or_the_state_changes() {
+        for readers in [Readers::OtherThreads, Readers::SameThread] {
+            let published = PublishedState::new(FrozenState::clone(&at(1)), readers);
+            let state_at = |now| published.view(Moment(now), Duration::ZERO).state;
+            let first = state_at(5_000);
+            assert!(Arc::ptr_eq(&first, &state_at(5_000)));
+            assert_eq!([5_001, 4_000, 1_001, 1_000, 0].map(|now| state_at(now).now.0), [5_001, 4_000, 1_001, 0, 0]);
+
+            let before = Arc::downgrade(&state_at(6_000));
+            published.begin_update().publish(at(2));
+            assert_eq!((state_at(6_000).heads.seq, before.strong_count()), (2, 0));
+        }
     }
 
     #[test]

@@ -30,13 +30,13 @@ pub struct View {
 }
 
 impl View {
-    /// Advances the view's time to `now`. In an idle cluster the last record is old, but silent slaves and expired
-    /// licenses must still be reported as of the current time.
-    pub(crate) fn at(self, now: Moment) -> View {
-        if now <= self.state.now.plus_ms(MAX_LAG_MS) { self } else { self.exactly_at(now) }
+    /// Returns false if the view's time must be advanced to `now`. In an idle cluster the last record is old, but silent
+    /// slaves and expired licenses must still be reported as of the current time.
+    pub(crate) fn is_current(&self, now: Moment) -> bool {
+        now <= self.state.now.plus_ms(MAX_LAG_MS)
     }
 
-    /// Advances the view's time to `now` without tolerating any lag. The time never goes backward.
+    /// Advances the view's time to `now`. The time never goes backward.
     #[must_use]
     pub fn exactly_at(self, now: Moment) -> View {
         let state = State { now: now.max(self.state.now), ..State::clone(&self.state) };
@@ -86,11 +86,8 @@ mod tests {
     fn an_idle_view_follows_the_running_clock() {
         let state = State { now: Moment(1_000_000), ..State::default() };
         let view = View { state: Arc::new(state), usage: Arc::default(), age: Duration::ZERO };
-        let shown = |now: u64| view.clone().at(Moment(now)).state.now.0;
-        assert_eq!(
-            [0, 1_000_000, 1_000_000 + MAX_LAG_MS, 9_000_000].map(shown),
-            [1_000_000, 1_000_000, 1_000_000, 9_000_000]
-        );
+        let is_current = |now: u64| view.is_current(Moment(now));
+        assert_eq!([0, 1_000_000, 1_000_000 + MAX_LAG_MS, 9_000_000].map(is_current), [true, true, true, false]);
         assert_eq!([0, 1_000_001].map(|now| view.clone().exactly_at(Moment(now)).state.now.0), [1_000_000, 1_000_001]);
     }
 }
