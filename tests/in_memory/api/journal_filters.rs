@@ -71,7 +71,7 @@ async fn times_and_audit_records_are_found_behind_more_records_than_a_request_re
     for (query, command) in [
         ("from=2026-11-22T12:00", "create_pool"),
         ("audit=true", "create_pool"),
-        ("to=2026-11-22T10:30&before=99999", "adopt_rules"),
+        ("to=2026-11-22T10:30&before=99999", "install_license"),
     ] {
         let commands = lines(&estate.get(&format!("journal?{query}")).await["records"], &["command"]);
         assert_eq!(commands.last().map(String::as_str), Some(command), "{query}");

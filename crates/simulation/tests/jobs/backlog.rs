@@ -114,7 +114,7 @@ impl Drop for Team {
 impl Team {
     /// Creates a team that has no jobs yet.
     pub(crate) fn new(rules: u32, capacity: Capacity, schedule: Schedule, random: Rng) -> Team {
-        let mut world = World::under(rules);
+        let world = World::under(rules);
         let mut team = Team {
             world,
             api: Cluster::new(rules),
