@@ -35,7 +35,7 @@ struct Queue {
 
 impl Queue {
     fn new(users: usize) -> Queue {
-        let mut world = World::new();
+        let world = World::new();
         let mut queue = Queue { world, users: (0..users).map(|number| format!("user-{number}").into()).collect() };
 
         queue

@@ -28,7 +28,7 @@ fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
 
 /// Applies events directly, because reporting 3.65 million times would take much longer than what is measured.
 fn with_pools() -> State {
-    let mut world = World::licensed(QUOTA_BYTES * MAX_POOLS as u64);
+    let world = World::licensed(QUOTA_BYTES * MAX_POOLS as u64);
     let mut state = world.ledger.state;
     while state.pools.names.len() < MAX_POOLS {
         let uid = state.pools.next;

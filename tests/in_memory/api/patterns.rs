@@ -7,8 +7,7 @@ use super::estate::{DAY, Estate, REST, lines};
 
 /// Returns a cluster under the rules of version 0.3.
 fn before_patterns() -> Estate {
-    let estate = Estate::under(RULES_7);
-    estate
+    Estate::under(RULES_7)
 }
 
 async fn placements(estate: &Estate, query: &str) -> Vec<String> {

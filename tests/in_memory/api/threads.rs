@@ -27,22 +27,23 @@ struct Node {
 
 impl Node {
     fn start(request_threads: usize) -> Node {
-        let threads = Threads::start(Some(request_threads)).unwrap();
-        let replica = Builder::new_current_thread().enable_all().build().unwrap();
+        let threads = Threads::start(Some(request_threads)).expect("threads");
+        let replica = Builder::new_current_thread().enable_all().build().expect("a runtime");
         let replica_handle = replica.handle().clone();
         let (stop, stopped) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || replica.block_on(stopped));
 
         let cluster = Cluster::new();
         cluster.begin();
-        let context = Context { offload: threads.offload(), ..Arc::into_inner(cluster.context).unwrap() };
+        let context =
+            Context { offload: threads.offload(), ..Arc::into_inner(cluster.context).expect("nobody else holds it") };
         // A slow request must still be waiting at the end of the test, however busy the machine is.
         let limits = Limits { request: std::time::Duration::from_secs(600), ..Limits::default() };
         let state = ServerState::new(Arc::new(context), None, limits);
 
         let listen = |kind, runtime: &Handle| {
             let started = Listener::start(state.clone(), kind, ([127, 0, 0, 1], 0).into(), None, runtime);
-            threads.slow_runtime().block_on(started).unwrap()
+            threads.slow_runtime().block_on(started).expect("a port")
         };
         let api = listen(ListenerKind::Api, threads.api_runtime(&replica_handle));
         let metrics = listen(ListenerKind::Metrics, threads.metrics_runtime());
@@ -62,7 +63,7 @@ impl Node {
             let has_started = started.clone();
             runtime.spawn(async move {
                 has_started.wait();
-                released.recv().unwrap_err();
+                released.recv().expect_err("nobody sends");
             });
             started.wait();
             release
@@ -84,8 +85,9 @@ fn headers() -> String {
 
 /// Sends a request without waiting for its response.
 fn begin_get(address: SocketAddr, path: &str) -> TcpStream {
-    let mut stream = TcpStream::connect(address).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{}\r\n", headers()).unwrap();
+    let mut stream = TcpStream::connect(address).expect("a connection");
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{}\r\n", headers())
+        .expect("the request is sent");
     stream
 }
 
@@ -129,22 +131,22 @@ fn quick_requests_pass_slow_ones(request_threads: usize) {
     }
     if request_threads > 0 {
         for path in ["/livez", "/readyz", "/metrics"] {
-            assert_eq!(exchange(node.metrics.address, "GET", path, "", b"").unwrap().status, 200, "{path}");
+            assert_eq!(exchange(node.metrics.address, "GET", path, "", b"").expect("a response").status, 200, "{path}");
         }
     }
 
     // None of the slow requests has run on the threads that served the quick ones.
     for (stream, path) in waiting.iter().zip(slow) {
-        stream.set_nonblocking(true).unwrap();
+        stream.set_nonblocking(true).expect("a socket");
         assert!(stream.peek(&mut [0]).is_err(), "{path} was answered");
-        stream.set_nonblocking(false).unwrap();
+        stream.set_nonblocking(false).expect("a socket");
     }
 
     drop(blocked);
     for (mut stream, path) in waiting.into_iter().zip(slow) {
         let mut response = Vec::new();
-        stream.read_to_end(&mut response).unwrap();
-        assert_eq!(parse_response(&response).unwrap().status, 200, "{path}");
+        stream.read_to_end(&mut response).expect("a response");
+        assert_eq!(parse_response(&response).expect("an HTTP response").status, 200, "{path}");
     }
 }
 
