@@ -3,6 +3,7 @@
 //! they would also block the replica.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::Either;
@@ -10,6 +11,8 @@ use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinError;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::response::{BodyStream, Content, Response};
@@ -21,6 +24,9 @@ const CHUNKS_AHEAD: usize = 1;
 /// Maximum number of concurrent medium-sized requests for each thread that serves connections. Together they take about
 /// 20 ms.
 const MAX_MEDIUM_REQUESTS: usize = 64;
+
+/// The time after a deadline for which the result of offloaded work is still awaited.
+const DEADLINE_GRACE: Duration = Duration::from_millis(500);
 
 /// A handle to the runtime for slow requests.
 #[derive(Debug, Clone)]
@@ -58,11 +64,28 @@ impl Offload {
 
         let task = AbortOnDropHandle::new(runtime.spawn(work));
         Either::Right(async move {
-            task.await.unwrap_or_else(|error: JoinError| match error.try_into_panic() {
-                Ok(panic) => std::panic::resume_unwind(panic),
-                Err(error) => panic!("the task was cancelled: {error}"),
-            })
+            match task.await.map_err(JoinError::try_into_panic) {
+                Ok(value) => value,
+                Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                // The runtime has stopped, so the process is about to exit.
+                Err(Err(_cancelled)) => std::future::pending().await,
+            }
         })
+    }
+
+    /// Like [`Offload::run`], but cancels `work` if it is still waiting at `deadline`.
+    ///
+    /// Work that gives up at the same deadline has a more precise error, such as that there is no leader. The timeout
+    /// therefore runs in the same task, where it cannot overtake that error. A later one covers a busy runtime.
+    ///
+    /// # Errors
+    /// Fails if `work` has not finished in time.
+    pub async fn run_until<T: Send + 'static>(
+        &self,
+        deadline: Instant,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, Elapsed> {
+        timeout_at(deadline + DEADLINE_GRACE, self.run(async move { timeout_at(deadline, work).await })).await?
     }
 
     /// Moves the production of a streamed body to the offload runtime.
@@ -97,6 +120,7 @@ fn produce_on(runtime: &Handle, mut chunks: BodyStream) -> BodyStream {
 mod tests {
     use std::thread;
 
+    use futures_util::FutureExt as _;
     use hyper::StatusCode;
     use tokio::runtime::{Builder, Runtime};
 
@@ -149,6 +173,35 @@ mod tests {
             }));
             assert!(gone.await.is_err(), "the work was cancelled");
         });
+    }
+
+    /// Returns a runtime that runs its tasks only within `block_on`.
+    fn stalled_runtime() -> Runtime {
+        Builder::new_current_thread().enable_time().build().expect("a runtime")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_timeout_does_not_overtake_the_result_of_work_with_the_same_deadline() {
+        let runtime = stalled_runtime();
+        let offload = Offload::new(runtime.handle().clone(), 1);
+        let mut result = Box::pin(offload.run_until(Instant::now(), async { "no leader" }));
+        assert!((&mut result).now_or_never().is_none());
+        tokio::time::advance(DEADLINE_GRACE / 2).await;
+        assert!((&mut result).now_or_never().is_none());
+
+        thread::scope(|scope| drop(scope.spawn(|| runtime.block_on(tokio::task::yield_now()))));
+        assert_eq!(result.await, Ok("no leader"));
+
+        assert!(offload.run_until(Instant::now(), async {}).await.is_err(), "the runtime is stalled again");
+        runtime.shutdown_background();
+    }
+
+    #[test]
+    fn work_that_outlives_the_runtime_causes_no_panic() {
+        let runtime = stalled_runtime();
+        let result = Offload::new(runtime.handle().clone(), 1).run(async {});
+        drop(runtime);
+        assert!(result.now_or_never().is_none());
     }
 
     #[test]

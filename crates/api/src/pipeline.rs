@@ -101,7 +101,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
                 // This saves a timer for each usage report.
                 Place::Here { .. } if D::HAS_OWN_DEADLINES => Ok(handling.await),
                 Place::Here { .. } => timeout_at(deadline, handling).await,
-                Place::Offloaded => timeout_at(deadline, cx.offload.run(handling)).await,
+                Place::Offloaded => Box::pin(cx.offload.run_until(deadline, handling)).await,
             };
 
             match outcome {

@@ -130,9 +130,9 @@ pub struct Settings {
     /// several times [default: none]
     #[arg(long, env = "QUARTERMASTER_TRUSTED_PROXY", value_name = "ADDRESS", value_delimiter = ',')]
     pub trusted_proxy: Option<Vec<Network>>,
-    /// Number of threads for quick requests, such as reports and heartbeats. As many again handle slow ones, such as
-    /// lists. With 0, quick requests run on the replica's thread, and one thread handles the rest [default: 0 on one or
-    /// two cores, otherwise one less than the number of cores, at most 8]
+    /// Number of threads for quick requests, such as reports, heartbeats and the vendors' small reads. As many again
+    /// handle slow ones, such as lists, at a lower priority. With 0, quick requests run on the replica's thread, and one
+    /// thread handles the rest [default: 0 on one or two cores, otherwise one less than the number of cores, at most 8]
     #[arg(long, env = "QUARTERMASTER_REQUEST_THREADS", value_name = "N")]
     pub request_threads: Option<usize>,
     /// How long a request may wait for the cluster, in milliseconds [default: 5000]
