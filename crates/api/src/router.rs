@@ -31,7 +31,7 @@ pub(super) const MAX_QUICK_ROWS: usize = 50;
 pub enum Effort {
     /// The work cannot grow with the slaves, pools or sessions. The request runs on the thread that received it.
     Quick,
-    /// The response lists as many rows as this function returns. The request is quick up to [`MAX_QUICK_ROWS`].
+    /// The response lists as many rows as this function returns. The request is quick up to `MAX_QUICK_ROWS`.
     Rows(fn(&State) -> usize),
     /// The request runs on the runtime for [slow requests](super::offload).
     Slow,
