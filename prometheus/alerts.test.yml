@@ -305,6 +305,39 @@ tests:
             exp_annotations: { summary: Pool over is 2B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: rest }
             exp_annotations: { summary: Pool rest is 3B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
+  # Midnight is at minute 20. The pool `live` exceeds its quota before that, and `script` reports its excess at minute 30.
+  # So does `again`, whose live alert fired on the day before. The stack is only over its quota with those late reports.
+  - name: an overage that is reported after its day
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x60' }
+      - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1"}', values: '86400x9 172800x9 259200x40' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="script",owner="db-team"}', values: '1x60' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="live"}', values: '0x9 12x9 0x40' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="live"}', values: '10x60' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="again"}', values: '12x9 0x50' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="again"}', values: '10x60' }
+      - { series: 'quartermaster_pool_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="script"}', values: '0x60' }
+      - { series: 'quartermaster_pool_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="script"}', values: '10x60' }
+      - { series: 'quartermaster_overage_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="live"}', values: '_x20 2x30' }
+      - { series: 'quartermaster_overage_day_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="live"}', values: '_x20 172800x30' }
+      - { series: 'quartermaster_overage_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="again"}', values: '_x30 3x30' }
+      - { series: 'quartermaster_overage_day_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="again"}', values: '_x30 172800x30' }
+      - { series: 'quartermaster_overage_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="script"}', values: '_x30 5x30' }
+      - { series: 'quartermaster_overage_day_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="script"}', values: '_x30 172800x30' }
+      - { series: 'quartermaster_overage_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise"}', values: '_x30 7x30' }
+      - { series: 'quartermaster_overage_day_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",stack="enterprise"}', values: '_x30 172800x30' }
+    alert_rule_test:
+      - { eval_time: 29m, alertname: QuotaWasExceeded }
+      - eval_time: 40m
+        alertname: QuotaWasExceeded
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise }
+            exp_annotations: { summary: Stack enterprise was 7B over its quota on a day that has ended, runbook_url: docs/reference/alerts.md#quotawasexceeded }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: again }
+            exp_annotations: { summary: Pool again was 3B over its quota on a day that has ended, runbook_url: docs/reference/alerts.md#quotawasexceeded }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: script, owner: db-team }
+            exp_annotations: { summary: Pool script was 5B over its quota on a day that has ended, runbook_url: docs/reference/alerts.md#quotawasexceeded }
   # In c1, n3 is partitioned and still exports an earlier owner, and the pool `rest` has none. The pool of the same name in
   # c2 has another owner, and its n2 runs a version without owners.
   - name: pool alerts name the owner

@@ -3,6 +3,7 @@
 use quartermaster_core::domain::account::oidc::{GroupLink, TrustRule};
 use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
+use quartermaster_core::domain::license::acceptance::{Acceptance, Remainder};
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{Name, Set, hex};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
@@ -56,6 +57,21 @@ pub fn license(license: &License, state: schema::LicenseState) -> schema::Licens
         expires: license.expires.unless_never(),
         terms: license.terms.iter().map(term).collect(),
         ..schema::License::default()
+    }
+}
+
+/// Converts an acceptance to its API form.
+pub fn acceptance(acceptance: &Acceptance) -> schema::Acceptance {
+    let remainder = |Remainder { kind, name, amount }: &Remainder| schema::Remainder {
+        kind: kind.to_string(),
+        name: name.to_string(),
+        amount: Some(*amount).filter(|amount| *amount != u64::MAX),
+    };
+    schema::Acceptance {
+        user: acceptance.user.to_string(),
+        at: acceptance.at.into(),
+        expires: acceptance.expires.into(),
+        remaining: acceptance.remaining.iter().map(remainder).collect(),
     }
 }
 

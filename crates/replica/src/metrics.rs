@@ -155,6 +155,8 @@ names! {
     POOL_WARNINGS = "quartermaster_pool_warnings";
     POOL_WARNINGS_LIMIT = "quartermaster_pool_warnings_limit";
     POOL_VIOLATION = "quartermaster_pool_violation";
+    OVERAGE = "quartermaster_overage_bytes";
+    OVERAGE_DAY = "quartermaster_overage_day_timestamp_seconds";
     POOL_GATE = "quartermaster_pool_gate_until_timestamp_seconds";
     AGENT_PROBLEM = "quartermaster_agent_problem";
     MISSING_DATA = "quartermaster_slave_missing_data";
@@ -225,8 +227,8 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(LICENSE_EXPIRY, "Expiry time of a license; absent for perpetual licenses.", &["license", "stack"]),
     scraped(LICENSE_START, "Time at which a license becomes valid.", &["license", "stack"]),
-    scraped(LICENSE_COVERED, "Whether other licenses fully cover a license when it expires.", &["license"]),
-    scraped(LICENSE_LOSS, "Amount by which a limit drops when a license expires.", &["license", "kind", "name"]),
+    scraped(LICENSE_COVERED, "Whether a license's expiry needs no warning, as when it is renewed or accepted.", &["license"]),
+    scraped(LICENSE_LOSS, "Amount by which a limit drops when a license that is not covered expires.", &["license", "kind", "name"]),
     scraped(
         LICENSE_NAME,
         "The name of a license with its product, as messages show it; always 1.",
@@ -332,6 +334,12 @@ pub const ALL: &[Metric] = &[
     scraped(POOL_WARNINGS, "Days within the warning window on which a pool exceeded its quota.", &["stack", "pool"]),
     scraped(POOL_WARNINGS_LIMIT, "Number of warnings that puts a pool in violation.", &["stack", "pool"]),
     scraped(POOL_VIOLATION, "Whether a pool is in violation.", &["stack", "pool"]),
+    scraped(
+        OVERAGE,
+        "Bytes by which a pool, or with an empty `pool` a stack, exceeded its quota on its latest closed day.",
+        &["stack", "pool"],
+    ),
+    scraped(OVERAGE_DAY, "Start time of the closed day on which a pool or stack exceeded its quota.", &["stack", "pool"]),
     scraped(
         POOL_GATE,
         "Time until which agents keep a pool's gate near or closed; absent otherwise.",

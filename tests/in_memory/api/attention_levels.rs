@@ -2,10 +2,11 @@
 
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::{RULES_14, RULES_15};
 use quartermaster_testkit::world::system;
 use serde_json::json;
 
-use super::estate::{DAY, Estate, HOUR, lines};
+use super::estate::{DAY, Estate, HOUR, REST, lines};
 
 /// Returns the kinds of the warnings and errors, except for the lack of any backup.
 async fn warnings(estate: &Estate) -> String {
@@ -26,12 +27,16 @@ async fn site_with_overages(days_over: &[u64], today: u64) -> Estate {
 }
 
 #[tokio::test]
-async fn one_overage_warns_only_on_its_day() {
+async fn one_overage_warns_on_its_day_and_the_next() {
     let estate = site_with_overages(&[], 1).await;
     estate.report("a", 110).await;
     assert!(warnings(&estate).await.contains("pool_over_quota"));
 
-    for day in 2..32 {
+    estate.at(2 * DAY);
+    estate.report("a", 1).await;
+    assert_eq!(warnings(&estate).await, "pool_over_quota");
+
+    for day in 3..32 {
         estate.at(day * DAY);
         estate.report("a", 1).await;
         assert_eq!(warnings(&estate).await, "", "day {day}");
@@ -44,7 +49,7 @@ async fn one_overage_warns_only_on_its_day() {
 async fn a_violation_that_is_urgent_or_one_warning_away_warns() {
     assert_eq!(warnings(&site_with_overages(&[0, 1, 2], 15).await).await, "");
     assert_eq!(warnings(&site_with_overages(&[0, 1, 2, 3], 15).await).await, "pool_warning_count");
-    assert_eq!(warnings(&site_with_overages(&[0, 10, 20, 28], 29).await).await, "violation_ahead");
+    assert_eq!(warnings(&site_with_overages(&[0, 10, 20, 28], 29).await).await, "violation_ahead pool_over_quota");
 
     let runaway = site_with_overages(&[0], 1).await;
     runaway.report("a", 110).await;
@@ -60,7 +65,7 @@ async fn a_distant_forecast_does_not_hide_the_warnings_that_a_slave_has_brought_
     estate.at(16 * DAY);
 
     let items = lines(&estate.get("attention?name=shop").await["items"], &["severity", "kind"]);
-    assert_eq!(items, ["WARN pool_warning_count", "INFO violation_ahead"]);
+    assert_eq!(items, ["WARN pool_over_quota", "WARN pool_warning_count", "INFO violation_ahead"]);
 }
 
 #[tokio::test]
@@ -123,6 +128,162 @@ async fn a_site_that_has_at_most_tried_out_metering_is_quiet() {
         let estate = site_with_overages(&[], reports).await;
         estate.run_until(40 * DAY);
         assert_eq!(warnings(&estate).await, "");
+    }
+}
+
+/// Reports usage for the day before, as a nightly script does.
+async fn report_yesterday(estate: &Estate, slave: &str, bytes: u64) {
+    let state = estate.cluster.in_memory.view().state;
+    let time = state.now.minus_ms(DAY).to_string();
+    let report = json!({"slave": slave, "sequence": state.heads.seq, "time": time, "rows": [{"bytes": bytes}]});
+    estate.ask(200, "POST usage", report).await;
+}
+
+async fn items_of(estate: &Estate, kind: &str, fields: &[&str]) -> Vec<String> {
+    let mut items = estate.get("attention").await["items"].take();
+    items.as_array_mut().expect("a list").retain(|item| item["kind"] == kind);
+    lines(&items, fields)
+}
+
+#[tokio::test]
+async fn a_scripts_overage_stays_until_a_later_day_is_reported_or_its_own_is_final() {
+    for (is_reported_again, last_day) in [(true, 2), (false, 3)] {
+        let estate = site_with_overages(&[], 0).await;
+        estate.at(DAY);
+        report_yesterday(&estate, "a", 2_500).await;
+
+        let fields = ["severity", "due_at", "text", "command"];
+        assert_eq!(
+            items_of(&estate, "pool_over_quota", &fields).await,
+            [
+                "WARN null pool web was over its quota on 2026-11-22: 2500 B of 100 B quartermaster usage history --top --pool web --day 2026-11-22"
+            ]
+        );
+        let metrics = estate.cluster.scrape().await;
+        assert!(metrics.contains(r#"quartermaster_overage_bytes{stack="enterprise",pool="web"} 2400"#), "{metrics}");
+        assert!(metrics.contains(r#"quartermaster_overage_bytes{stack="enterprise",pool=""} 1500"#));
+        assert!(metrics.contains(r#"overage_day_timestamp_seconds{stack="enterprise",pool="web"} 1795305600"#));
+        assert_eq!(estate.get("messages?category=pool_over_quota").await["items"], json!([]));
+
+        estate.run_until(last_day * DAY);
+        assert_eq!(warnings(&estate).await, "stack_over_quota pool_over_quota");
+        if is_reported_again {
+            report_yesterday(&estate, "a", 1).await;
+        } else {
+            estate.at(4 * DAY);
+        }
+        assert_eq!(warnings(&estate).await, "");
+    }
+}
+
+#[tokio::test]
+async fn each_pool_has_one_overage_and_one_item_counts_the_rest() {
+    let estate = Estate::new();
+    for name in ["a", "b", "c", "d", "e"] {
+        estate.pool(name, 10, name).await;
+        estate.report(name, if name == "d" { 15 } else { 11 }).await;
+    }
+    estate.at(DAY);
+    estate.report("e", 11).await;
+
+    let items = items_of(&estate, "pool_over_quota", &["name", "summarizes"]).await;
+    assert_eq!(items, ["e null", "d null", "a null", "null 2"]);
+}
+
+#[tokio::test]
+async fn a_forecast_warns_only_once_90_percent_is_used() {
+    // Two warnings and today's would make a violation urgent.
+    let estate = site_with_overages(&[0, 1], 2).await;
+    estate.ask(200, "PATCH pools/web", json!({"quota": 105})).await;
+    estate.report("a", 94).await;
+    assert_eq!(items_of(&estate, "pool_runs_out", &["severity"]).await, ["INFO"]);
+    assert!(!items_of(&estate, "violation_ahead", &["text"]).await.concat().contains("every day"));
+
+    estate.report("a", 1).await;
+    assert_eq!(items_of(&estate, "pool_runs_out", &["severity"]).await, ["WARN"]);
+    assert!(items_of(&estate, "violation_ahead", &["text"]).await.concat().contains("every day"));
+
+    assert_eq!(items_of(&estate, "stack_runs_out", &["severity"]).await, ["INFO"]);
+    estate.report("other", 805).await;
+    assert_eq!(items_of(&estate, "stack_runs_out", &["severity"]).await, ["WARN"]);
+}
+
+#[tokio::test]
+async fn a_larger_quota_ends_the_forecast_of_a_violation_but_not_the_last_warning() {
+    for (days_over, expected) in [(&[0, 1, 2][..], ""), (&[0, 1, 2, 3], "pool_warning_count")] {
+        let estate = site_with_overages(days_over, 5).await;
+        estate.ask(200, "PATCH pools/web", json!({"quota": 109})).await;
+        assert_eq!(warnings(&estate).await, "violation_ahead");
+        estate.ask(200, "PATCH pools/web", json!({"quota": 110})).await;
+        assert_eq!(warnings(&estate).await, expected);
+    }
+}
+
+/// Returns the level of the item about the pool `web` after each of these silences, while another pool is in use. The pool
+/// has usage on these days, the last of which is day 9.
+async fn silent_team(days: &[u64], is_nightly: bool, silent_after: u64, hours: &[u64]) -> Vec<String> {
+    let estate = site_with_overages(&[], 0).await;
+    estate.ask(200, "PATCH settings", json!({"silent_after_ms": silent_after})).await;
+    for day in days {
+        estate.run_until(day * DAY);
+        if is_nightly { report_yesterday(&estate, "a", 1).await } else { estate.report("a", 1).await }
+    }
+
+    let mut levels = Vec::new();
+    for hours in hours {
+        estate.run_until(9 * DAY + hours * HOUR);
+        estate.report("other", 1).await;
+        levels.push(items_of(&estate, "all_slaves_silent", &["name", "severity"]).await.concat());
+    }
+    levels
+}
+
+#[tokio::test]
+async fn a_team_that_stops_reporting_is_named() {
+    let daily = [3, 4, 5, 6, 7, 8, 9];
+    for is_nightly in [false, true] {
+        let levels = silent_team(&daily, is_nightly, HOUR, &[26, 27, 35 * 24, 35 * 24 + 1]).await;
+        assert_eq!(levels, ["", "web WARN", "web WARN", "web INFO"]);
+
+        let with_weekend = [1, 2, 5, 6, 7, 8, 9];
+        assert_eq!(silent_team(&with_weekend, is_nightly, HOUR, &[27, 8 * 24, 8 * 24 + 1]).await, ["", "", "web WARN"]);
+    }
+    assert_eq!(silent_team(&daily[1..], false, HOUR, &[27]).await, [""]);
+    assert_eq!(silent_team(&daily, false, 3 * DAY, &[72, 73]).await, ["", "web WARN"]);
+    assert_eq!(silent_team(&[9], false, HOUR, &[10 * 24]).await, [""], "a trial");
+}
+
+#[tokio::test]
+async fn a_retired_host_among_others_is_no_silent_team() {
+    let estate = Estate::new();
+    estate.pool("web", 100, "web-*").await;
+    for day in 0..20 {
+        estate.report(if day < 8 { "web-old" } else { "web-new" }, 1).await;
+        estate.at((day + 1) * DAY);
+        assert_eq!(warnings(&estate).await, "", "day {day}");
+    }
+    for (hours, total) in [(23, 2), (26, 1), (400, 0)] {
+        let path = format!("slaves?state=silent&sort=last_report&limit=1&silent_for_ms={}", hours * HOUR);
+        assert_eq!(estate.get(&path).await["total"], total);
+    }
+}
+
+#[tokio::test]
+async fn a_slave_that_reports_only_yesterday_leaves_a_deleted_pool_under_rules_15() {
+    for (rules, expected) in [(RULES_14, ""), (RULES_15, REST)] {
+        let estate = Estate::under(rules);
+        estate.pool("web", 100, "a").await;
+        estate.at(DAY);
+        report_yesterday(&estate, "a", 1).await;
+        estate.ask(204, "DELETE pools/web", json!({})).await;
+        for day in 2..5 {
+            estate.at(day * DAY);
+            report_yesterday(&estate, "a", if day == 2 { 1 } else { 2_000 }).await;
+        }
+        assert_eq!(
+            estate.get("messages?category=pool_warning_count").await["items"][0]["pool"].as_str().unwrap_or(""),
+            expected
+        );
     }
 }
 

@@ -8,6 +8,7 @@ mod statements;
 pub(crate) mod true_up;
 mod verdicts;
 mod views;
+mod warnings;
 
 use history::{ZONES, play};
 use quartermaster_core::domain::state::NEWEST_RULES;

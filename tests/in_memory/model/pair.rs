@@ -61,6 +61,7 @@ impl Pair {
         let cluster = Cluster { in_memory, context: Arc::new(context) };
         let mut model = Model::new(BEGIN);
         model.awaits_renewals = rules >= 11;
+        model.has_rules_15 = rules >= 15;
         let pair = Pair {
             cluster,
             model,

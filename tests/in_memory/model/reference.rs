@@ -32,6 +32,8 @@ pub(crate) struct License {
     pub expires: u64,
     pub added: u64,
     pub removed: Option<u64>,
+    /// The sum that somebody has accepted for the time after its expiry.
+    pub accepted: Option<u64>,
 }
 
 /// The value that is used instead of a stack to refer to the seats.
@@ -152,6 +154,8 @@ pub(crate) struct Model {
     pub is_down: bool,
     /// Whether a client can join the queue while no installed license is valid. Older rules refuse it.
     pub awaits_renewals: bool,
+    /// Whether late reports move their slave, and expired licenses are remembered after their removal.
+    pub has_rules_15: bool,
     /// The users who take one worker instead of two.
     pub light_users: &'static [&'static str],
 }
@@ -177,6 +181,7 @@ impl Model {
             proofs,
             is_down: false,
             awaits_renewals: true,
+            has_rules_15: true,
             light_users: &[],
         }
     }
@@ -209,27 +214,29 @@ impl Model {
         expiries.chain([last]).map(|at| sum(&licenses, at)).max().unwrap_or(0)
     }
 
-    /// The sums before and after a license's expiry, if that is a loss, judged by the reported use.
+    /// The sums before and after a license's expiry, if that is a drop. It is none if licenses have given as much again,
+    /// or as much as had been bought for the time just over a day earlier.
     pub(crate) fn drop_of(&self, license: &License) -> Option<(u64, u64)> {
-        let stack = license.stack;
-        self.drop_with(license, |day| if stack == SEATS { self.days[day].peak } else { self.stack_used(day, stack) })
-    }
-
-    /// Like [`Model::drop_of`], with this use on each day. A drop is no loss if licenses have given as much again, or as
-    /// much as was bought for 90 days earlier and was used in the last week.
-    pub(crate) fn drop_with(&self, license: &License, used: impl Fn(usize) -> u64) -> Option<(u64, u64)> {
         let (all, until) = (self.installed(license.stack), license.until());
-        let signed: Vec<License> = all.iter().map(|it| License { added: 0, ..(*it).clone() }).collect();
-        let bought = sum(
-            &Vec::from_iter(&signed),
-            (license.starts + DAY).clamp(license.expires - 90 * DAY, license.expires - 1),
-        );
-        let last = self.day_of(self.now.min(license.expires - 1));
-        let needed = (last.saturating_sub(7)..=last).map(used).fold(bought, u64::max);
+        let ran_out = |it: &License| self.has_rules_15 && it.until() <= until && it.removed >= Some(it.until());
+        let bought =
+            self.licenses.iter().filter(|it| it.stack == license.stack && (it.removed.is_none() || ran_out(it)));
+        let bought: Vec<License> = bought.map(|it| License { added: 0, ..it.clone() }).collect();
+        let earlier = sum(&Vec::from_iter(&bought), (until - DAY - 1).max(license.starts));
 
         let later = all.iter().map(|it| it.from()).chain([self.now]).filter(|at| (until..=self.now).contains(at));
         let before = sum(&all, until - 1);
-        later.chain([until]).all(|at| sum(&all, at) < before.min(needed)).then(|| (before, sum(&all, until)))
+        later.chain([until]).all(|at| sum(&all, at) < before.min(earlier)).then(|| (before, sum(&all, until)))
+    }
+
+    /// Like [`Model::drop_of`], unless the drop was accepted, or is over 30 days past while something is licensed.
+    pub(crate) fn warned_drop_of(&self, license: &License) -> Option<(u64, u64)> {
+        let until = license.until();
+        let was_there = |it: &&License| it.stack == license.stack && it.removed.is_none_or(|at| at >= until);
+        let remaining = sum(&Vec::from_iter(self.licenses.iter().filter(was_there)), until);
+        let is_accepted = license.accepted.is_some_and(|accepted| remaining >= accepted);
+        let is_old = license.expires + 30 * DAY < self.now && sum(&self.installed(license.stack), self.now) > 0;
+        self.drop_of(license).filter(|_| !is_accepted && !is_old)
     }
 
     pub(crate) fn existing(&self) -> impl Iterator<Item = (usize, &Pool)> {
@@ -350,6 +357,9 @@ impl Model {
         let pool = then.copied().unwrap_or_else(|| self.pool_of(slave));
         if day == today || !self.days[today].places.contains_key(slave) {
             self.days[day..].iter_mut().for_each(|day| day.places.extend([(slave, pool)]));
+        } else if self.has_rules_15 {
+            let current = self.pool_of(slave);
+            self.open().places.insert(slave, current);
         }
         self.days[day].reports.push((slave, pool, bytes));
         if day < today {

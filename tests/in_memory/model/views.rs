@@ -43,7 +43,7 @@ fn installed(model: &Model) -> impl Iterator<Item = (usize, &License)> {
 fn expiries(model: &Model) -> Vec<String> {
     let near = installed(model).filter(|(_, license)| license.expires <= model.now + 30 * DAY);
     let told = near.filter_map(|(index, license)| {
-        let (before, after) = model.drop_of(license)?;
+        let (before, after) = model.warned_drop_of(license)?;
         let category = if license.until() <= model.now { "license_expired" } else { "license_expiring" };
         Some(format!("{category} L{index} {}: {before} {after}", written(license.expires)))
     });
@@ -237,7 +237,7 @@ impl Pair {
         }
         for (index, license) in installed(model) {
             let labels = format!("license={:?}", hex(&license_id(index)[..6]));
-            gauge("license_covered", &labels, model.drop_of(license).is_none().into());
+            gauge("license_covered", &labels, model.warned_drop_of(license).is_none().into());
         }
         gauge("seats_limit", "product=\"review\"", model.seats());
         gauge("seats_in_use", "product=\"review\"", model.held());

@@ -87,7 +87,11 @@ pub(super) async fn with_expired_license(call: &Call, error: ApiError) -> Result
     let state = &view.state;
     let coverage = Coverage::new(state);
     let licenses = accounts::installed(state).map(|(_, license, _)| license);
-    let lapsed = licenses.filter(|license| license.ends(state) <= state.now && !coverage.losses(license).is_empty());
+    // An accepted expiry explains the refusal only if it has left no accounts at all.
+    let has_lapsed = |license| {
+        !coverage.warned_losses(license).is_empty() || coverage.losses(license).iter().any(|loss| loss.after == 0)
+    };
+    let lapsed = licenses.filter(|license| license.ends(state) <= state.now && has_lapsed(*license));
     let Some(license) = lapsed.max_by_key(|license| license.expires) else { return Err(error) };
 
     let mut described = error_message(&call.head, &error);

@@ -140,6 +140,11 @@ pub(super) const SEARCH: Parameter = parameter(
      license's owner, kind and id; a session's user, type, address and client; and a token's user.",
 );
 pub(super) const SEQ: Parameter = parameter("seq", Integer, "The sequence number of the record.");
+pub(super) const RENEWS: Parameter = parameter(
+    "renews",
+    Text,
+    "The id of an installed license. The response shows what it would still lose at its expiry.",
+);
 pub(super) const SERIES: Parameter =
     parameter("series", OneOf(&["true", "false"]), "Revoke all revisions of the license.");
 pub(super) const SESSION_STATE: Parameter = enum_filter("state", || SeatState::WORDS.to_vec());
@@ -166,6 +171,8 @@ pub(super) const SLAVE_SORT: Parameter = parameter(
     "Sort by this field and return up to `limit` slaves, along with the total count. Prefix the field \
      with `-` to reverse the order.",
 );
+pub(super) const SILENT_FOR_MS: Parameter =
+    parameter("silent_for_ms", Integer, "Return only slaves whose last report is older than this many milliseconds.");
 pub(super) const SLAVE_STATE: Parameter = enum_filter("state", || SlaveStatus::ALL.map(SlaveStatus::name).to_vec());
 pub(super) const SPLIT_BY: Parameter =
     parameter("by", OneOf(&["index", "workers"]), "Split volume by index or, with `type`, seats by worker time.");

@@ -216,13 +216,25 @@ pub static ROUTES: &[Route] = &[
             "Revoke a license permanently, even if it is not installed; series=true revokes all its revisions",
         )
         .query(&[SERIES, REPLAY]),
+    async_route("POST", "/api/v1/licenses/{id}/accept-expiry", INSTALL_LICENSES, |call| {
+        Box::pin(license::acceptance::accept(call))
+    })
+    .operation(
+        "acceptExpiry",
+        "Accept the drop at a license's expiry, which ends its warning; separate several ids with commas",
+    )
+    .response(page::<schema::ExpiringLicense>()),
+    async_route("DELETE", "/api/v1/licenses/{id}/accept-expiry", INSTALL_LICENSES, |call| {
+        Box::pin(license::acceptance::withdraw(call))
+    })
+    .operation("withdrawAcceptance", "Withdraw the acceptance of a license's expiry; separate several ids with commas"),
     sync_route("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .operation("getLicenseText", "Download a license's original document")
         .response(Shape::Text),
     async_route("POST", "/api/v1/license-warnings", INSTALL_LICENSES, |call| Box::pin(license::warnings::get(call)))
         .operation("getLicenseWarnings", "Show the warnings about installing several licenses, without installing them")
         .read_only()
-        .query(&[REPLAY, INSTEAD_OF, SHOWS_REPLACED])
+        .query(&[REPLAY, INSTEAD_OF, SHOWS_REPLACED, RENEWS])
         .request(one::<schema::LicenseWarningsQuery>())
         .response(one::<schema::LicenseWarnings>()),
     sync_route("GET", "/api/v1/license-use", VIEW, license::list_use)
@@ -304,7 +316,7 @@ pub static ROUTES: &[Route] = &[
         .operation("listSlaves", "List slaves")
         .for_owners()
         .response(page::<schema::Slave>())
-        .query(&[LIMIT, AFTER, ALL, filter("pool"), SLAVE_STATE, SEARCH, SLAVE_NAMES, SLAVE_SORT]),
+        .query(&[LIMIT, AFTER, ALL, filter("pool"), SLAVE_STATE, SILENT_FOR_MS, SEARCH, SLAVE_NAMES, SLAVE_SORT]),
     sync_route("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .operation("getSlave", "Show a slave")
         .for_owners()

@@ -8,8 +8,8 @@
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
-    ExpiringContract, ExpiringLicense, PeriodPreset, Renewals, SeatDemand, Verdict, VolumeDemand, hours_text,
-    percent_text,
+    Acceptance, ExpiringContract, ExpiringLicense, PeriodPreset, Renewals, SeatDemand, Verdict, VolumeDemand,
+    hours_text, percent_text,
 };
 use quartermaster_types::quantity::{at_least, exact};
 
@@ -83,11 +83,16 @@ fn verdict_line(subject: &str, verdict: Option<&Verdict>) -> String {
     format!("{}: {}. {}\n", plain(subject), verdict.result, plain(&verdict.explanation()))
 }
 
-/// Explains the verdict on each license and contract.
+/// Explains the verdict on each license and contract, and says who has accepted an expiry.
 fn reasons(renewals: &Renewals) -> String {
     let mut lines = String::new();
     for license in renewals.separate_licenses() {
         lines += &verdict_line(&format!("Without {}", license.name()), license.verdict.as_ref());
+        if let Some(Acceptance { user, at, .. }) = &license.acceptance {
+            let time = format_cell(at, Kind::Time);
+            lines += &plain(&format!("The expiry of {} was accepted by {user} at {time}.", license.name()));
+            lines.push('\n');
+        }
     }
     for contract in &renewals.contracts {
         let subject = format!("Without {} ({})", contract.source, format_cell(contract.expires, Kind::Time));
@@ -115,7 +120,7 @@ fn contracts_table(contracts: &[ExpiringContract]) -> String {
 }
 
 /// Returns one row for each thing that is lost when the license expires.
-fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
+pub(crate) fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
     let license_cells = [plain(license.name()), format_cell(license.expires, Kind::Time)];
     if license.losses.is_empty() {
         return vec![[&license_cells[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];

@@ -13,6 +13,7 @@ Examples:
   quartermaster license grant splunk_free
   quartermaster license list
   quartermaster license show 3f2a
+  quartermaster license accept-expiry 3f2a
   quartermaster license remove 3f2a
   quartermaster license revoke 3f2a --series
   quartermaster license text 3f2a > acme.lic";

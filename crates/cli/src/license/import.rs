@@ -84,6 +84,12 @@ impl Import {
         }
         drop(batch);
         warn_of_leftovers(&plan);
+        for kept in installed.iter().filter(|license| choices.instead_of.contains(&license.id) && plan.keeps(license)) {
+            warnings::warn(&format!(
+                "{} was not replaced, and still counts; if the input has it, remove it on the vendor's server first",
+                name_and_id(kept)
+            ));
+        }
         if plan.changes().next().is_some() {
             say("note: the vendors' signatures are not checked, and a copy licenses none of the vendors' products");
         }

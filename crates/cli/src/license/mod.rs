@@ -2,6 +2,7 @@
 //!
 //! The field `issue` is the id of a license's series, and the *issue number* counts its revisions.
 
+mod accept;
 mod add;
 mod batch;
 pub(super) mod group;
@@ -115,6 +116,8 @@ pub(super) enum LicenseCommand {
         /// License name, label, ID or ID prefix
         id: String,
     },
+    /// Accept the drop at a license's expiry, so that it causes no warning
+    AcceptExpiry(accept::AcceptExpiry),
     /// Remove a license
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
@@ -242,6 +245,7 @@ impl LicenseCommand {
                 }
             }
             LicenseCommand::Show { id } => show(context, id).await,
+            LicenseCommand::AcceptExpiry(accept) => accept.run(context).await,
             LicenseCommand::Remove { id, yes, replay } => {
                 context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_requested())?;
                 let client = context.client.connect()?;
@@ -278,6 +282,10 @@ async fn show(context: &Context, name: String) -> Result<(), Failure> {
     output["display_name"] = license.display_name().into();
     if context.out.is_table() && license.display_name() != license.label {
         fields.insert(1, ("Name", "/display_name", Kind::Plain));
+    }
+
+    if context.out.is_table() && license.acceptance.is_some() {
+        fields.push(("Expiry accepted by", "/acceptance/user", Kind::Plain));
     }
 
     let rows = in_use.as_ref().map_or(&[][..], |page| &page.items);

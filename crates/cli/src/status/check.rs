@@ -7,8 +7,9 @@ use std::process::ExitCode;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use quartermaster_client::Request;
 use quartermaster_client::types::{Attention, AttentionItem, Page, Settings, Severity, Slave, Timestamp, Topic};
+use quartermaster_client::{Client, Request};
+use quartermaster_core::projection::status::silence::MIN_SILENCE_MS;
 use quartermaster_presentation::health::{self, has_leader};
 use quartermaster_types::quantity::counted;
 use serde::Serialize;
@@ -23,8 +24,17 @@ use crate::{ClientOptions, Exit, Failure, Response, runtime, times};
 const GRACE: Duration = Duration::from_secs(3);
 /// Maximum number of items below the summary, unless `--all` is given. Monitoring systems truncate long output.
 const MAX_LISTED: usize = 20;
-/// The kinds that have both warnings and notes.
-const MIXED_KINDS: [&str; 4] = ["missing_data", "no_seat_free", "pool_warning_count", "violation_ahead"];
+/// The kinds that also have notes, so that a summary says nothing about the level of the items that it counts.
+const MIXED_KINDS: [&str; 8] = [
+    "all_slaves_silent",
+    "license_expired",
+    "missing_data",
+    "no_seat_free",
+    "pool_runs_out",
+    "pool_warning_count",
+    "stack_runs_out",
+    "violation_ahead",
+];
 /// Minimum length of an abbreviated license id, so that it selects no other license by accident.
 const MIN_ID_CHARS: usize = 8;
 
@@ -77,6 +87,8 @@ impl State {
 struct Answer {
     items: Vec<AttentionItem>,
     silent_slaves: Option<u64>,
+    /// The number of those that have been silent for longer than a nightly script is between its runs.
+    stopped_slaves: u64,
     now: Timestamp,
 }
 
@@ -116,15 +128,15 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
     let ignored = answer.items.extract_if(.., is_ignored).map(|item| item.summarizes.unwrap_or(1)).sum();
 
     let counts = Counts { ignored, ..Counts::of(&answer) };
-    let mut summary = counts.text();
+    let mut summary = counts.text(answer.stopped_slaves);
     if let Some(worst) = answer.items.iter().find(|item| !is_note(item)) {
         summary += &format!(" - {}", times::in_text(&worst.text));
     }
 
     let mut items = answer.items;
     items.retain(|item| lists_all || !is_note(item));
-    for item in items.iter_mut().filter(|item| item.kind == "license_expiring") {
-        // The cluster cannot know that a license is meant to lapse, or that its renewal is meant to be smaller.
+    for item in items.iter_mut().filter(|item| item.kind == "license_expiring" && !item.can_accept) {
+        // Until its upgrade is finalized, a cluster cannot record that the drop is intended.
         if let Some(id) = item.name.as_deref().and_then(|id| id.get(..MIN_ID_CHARS)) {
             item.next_step += &format!("; if the drop is intended, add `--ignore license_expiring:{id}` to this check");
         }
@@ -211,13 +223,22 @@ async fn ask(options: &ClientOptions) -> Result<Answer, Failure> {
 
     // No slave can report without a leader, so silence means nothing then.
     let mut silent_slaves = None;
+    let mut stopped_slaves = 0;
     if has_leader(&cluster) {
-        // The attention items omit long silences. A filtered list has a total only if it is sorted.
-        let request = Request::slaves().query("state", "silent").query("sort", "last_report").query("limit", 1);
-        let page = part::<Page<Slave>>(&client, request).await?;
-        silent_slaves = page.and_then(|page| page.total).map(|total| total as u64);
+        silent_slaves = count_silent(&client, None).await?;
+        if silent_slaves > Some(0) {
+            stopped_slaves = count_silent(&client, Some(MIN_SILENCE_MS)).await?.unwrap_or(0);
+        }
     }
-    Ok(Answer { items, silent_slaves, now: cluster.time })
+    Ok(Answer { items, silent_slaves, stopped_slaves, now: cluster.time })
+}
+
+/// Counts the silent slaves, which the attention items do not for long silences. A node before 0.11 ignores `for_ms`.
+async fn count_silent(client: &Client, for_ms: Option<u64>) -> Result<Option<u64>, Failure> {
+    // A filtered list has a total only if it is sorted.
+    let request = Request::slaves().query("state", "silent").query("sort", "last_report").query("limit", 1);
+    let page = part::<Page<Slave>>(client, request.maybe("silent_for_ms", for_ms)).await?;
+    Ok(page.and_then(|page| page.total).map(|total| total as u64))
 }
 
 impl Counts {
@@ -226,11 +247,11 @@ impl Counts {
         for item in &answer.items {
             // A summary has the level of its worst item, which the others do not always share.
             let count = item.summarizes.unwrap_or(1);
+            let alike = if MIXED_KINDS.contains(&item.kind.as_str()) { 1 } else { count };
             let (level, certain) = match item.severity {
-                Severity::Error => (&mut counts.problems, count),
+                Severity::Error => (&mut counts.problems, alike),
                 Severity::Warn if health::is_urgent(item, answer.now) => (&mut counts.urgent, 1),
-                Severity::Warn if MIXED_KINDS.contains(&item.kind.as_str()) => (&mut counts.warnings, 1),
-                Severity::Warn => (&mut counts.warnings, count),
+                Severity::Warn => (&mut counts.warnings, alike),
                 _ => continue,
             };
             *level += certain;
@@ -249,14 +270,14 @@ impl Counts {
         }
     }
 
-    fn text(&self) -> String {
+    fn text(&self, stopped_slaves: u64) -> String {
         let counts = [
             (self.problems, "problem"),
             (self.urgent, "urgent warning"),
             (self.warnings, "warning"),
             (self.others, "other item"),
             (self.ignored, "ignored item"),
-            (self.silent_slaves.unwrap_or(0), "silent slave"),
+            (stopped_slaves, "silent slave"),
         ];
         let parts = counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun));
         let all_clear = (self.state() == State::Ok).then(|| "no problems or warnings".to_owned());
@@ -279,10 +300,11 @@ mod tests {
             (summary(Severity::Warn, "missing_data"), State::Warning, "1 warning, 39 other items"),
             (summary(Severity::Warn, "orphan_slave"), State::Warning, "40 warnings"),
             (summary(Severity::Warn, "pool_over_quota").due(now), State::Critical, "1 urgent warning, 39 other items"),
-            (summary(Severity::Error, "license_expired"), State::Critical, "40 problems"),
+            (summary(Severity::Error, "license_expired"), State::Critical, "1 problem, 39 other items"),
+            (summary(Severity::Error, "pool_violated_slave_count"), State::Critical, "40 problems"),
         ] {
-            let counts = Counts::of(&Answer { items: vec![item], silent_slaves: None, now });
-            assert_eq!((counts.state(), counts.text().as_str()), (state, text));
+            let counts = Counts::of(&Answer { items: vec![item], silent_slaves: None, stopped_slaves: 0, now });
+            assert_eq!((counts.state(), counts.text(0).as_str()), (state, text));
         }
     }
 }

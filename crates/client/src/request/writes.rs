@@ -10,12 +10,12 @@ use serde_json::json;
 
 use crate::types::{
     AgentCheckIn, BeatRequest, BorrowAnswer, BorrowRequest, CancelWaitingRequest, CancelledWaiting, CheckoutRequest,
-    Cluster, GateOpening, GrantRequest, Group, GroupLinks, IdTokenRequest, Key, License, LoginAnswer, LoginRequest,
-    MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader, NewPassword,
-    NewPool, NewReservation, NewSeatBinding, NewSeatLimit, NewTicket, NewToken, NewUser, NewUserGroup, NoticeReceipt,
-    NoticeReport, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer,
-    SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, SourceReading, Ticket, TokenAnswer,
-    TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
+    Cluster, ExpiringLicense, GateOpening, GrantRequest, Group, GroupLinks, IdTokenRequest, Key, License, LoginAnswer,
+    LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader,
+    NewPassword, NewPool, NewReservation, NewSeatBinding, NewSeatLimit, NewTicket, NewToken, NewUser, NewUserGroup,
+    NoticeReceipt, NoticeReport, Page, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup,
+    Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, SourceReading,
+    Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
 };
 use crate::{BacklogReport, Client, ClientError, Report, Request};
 
@@ -174,6 +174,16 @@ writes! {
     /// such as its renewals.
     fn revoke_license(id: &str, series: bool) {
         Request::post(["licenses", id, "revoke"]).query("series", series)
+    }
+
+    /// Accepts that these licenses expire, so that the drop causes no warning. Requires rules version 15.
+    fn accept_expiry(ids: &[String]) -> Page<ExpiringLicense> {
+        Request::post(["licenses", ids.join(",").as_str(), "accept-expiry"])
+    }
+
+    /// Withdraws the acceptance of these licenses' expiries.
+    fn withdraw_acceptance(ids: &[String]) {
+        Request::delete(["licenses", ids.join(",").as_str(), "accept-expiry"])
     }
 
     /// Creates a built-in license, which needs no issuer.

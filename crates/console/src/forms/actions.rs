@@ -12,6 +12,7 @@ use quartermaster_presentation::settings;
 use quartermaster_presentation::settings::Unit;
 use serde_json::json;
 
+use super::acceptance::RENEW_ACTION;
 use super::action::{Action, Confirm, NextStep, action};
 use super::field::{Field, Kind, field};
 use super::issuing::{OWN_ACTION, upload};
@@ -163,7 +164,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
-        ..action("renew-license", "Renew license", "Renew", "installLicense")
+        ..action(RENEW_ACTION, "Renew license", "Renew", "installLicense")
     },
     Action {
         subject: Subject::License,
@@ -174,6 +175,20 @@ const LICENSES: &[Action] = &[
         replays: true,
         body: |_, fields| plain(&fields["text"]),
         ..action("replace-license", "Replace license", "Replace", "replaceLicense")
+    },
+    Action {
+        subject: Subject::License,
+        effect: "The drop at this license's expiry then causes no warning, unless less would remain than is shown here.",
+        confirm: Confirm::Preview,
+        body: |_, _| String::new(),
+        then: NextStep::Page("license"),
+        ..action("accept-expiry", "Accept expiry", "Accept expiry", "acceptExpiry")
+    },
+    Action {
+        subject: Subject::License,
+        effect: "The drop at this license's expiry causes a warning again.",
+        then: NextStep::Page("license"),
+        ..action("withdraw-acceptance", "Withdraw acceptance", "Withdraw acceptance", "withdrawAcceptance")
     },
     Action {
         subject: Subject::License,

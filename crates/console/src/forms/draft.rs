@@ -20,8 +20,9 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_replica::Consistency;
-use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
+use quartermaster_types::api::{LicenseWarningsQuery, PlannedLicense, Refusal, SignedPosition, TokenAnswer};
 
+use super::acceptance::{self, RENEW_ACTION};
 use super::action::{Action, Confirm, NextStep, fingerprint};
 use super::field::{Field, Kind, REPEATED, is_private_key};
 use super::issuing::confirmation::{Confirmation, confirm};
@@ -56,6 +57,8 @@ pub(super) struct Draft<'a> {
     unknown_names: Option<String>,
     /// The licenses that the node would sign for this input.
     proposal: Option<Proposal>,
+    /// True if the preview shows a drop at the expiry of the license that is being renewed.
+    shows_drop: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -78,7 +81,7 @@ impl<'a> Draft<'a> {
             }
             current => current?,
         };
-        Ok(Draft { visit, screen, action, current, values, unknown_names: None, proposal: None })
+        Ok(Draft { visit, screen, action, current, values, unknown_names: None, proposal: None, shows_drop: false })
     }
 
     /// Opens a form filled with the current values.
@@ -200,7 +203,7 @@ impl<'a> Draft<'a> {
         }
 
         let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
-        let Some(password) = one_time else { return self.success_response(response).map(Some) };
+        let Some(password) = one_time else { return self.success_response(response).await.map(Some) };
 
         let mut lead = api::warnings(&response);
         lead.push("Give the password to the user.".to_owned());
@@ -216,15 +219,24 @@ impl<'a> Draft<'a> {
     async fn confirmation_response(&mut self, confirmation: Confirmation) -> Result<Option<Response>> {
         Ok(match confirmation {
             Confirmation::Missing => None,
-            // `readable` shortens the warnings, which have to fit into a URL.
             Confirmation::Done { record, warnings } => {
+                let warnings = [acceptance::without_command(self.action, warnings), self.accept_drop().await].concat();
+                // `readable` shortens the warnings, which have to fit into a URL.
                 Some(self.success_redirect(&record, &readable(&warnings.join(" "))))
             }
             Confirmation::Repeated => {
                 self.propose().await?;
-                self.proposal.as_ref().is_some_and(Proposal::changes_nothing).then(|| self.success_redirect("", ""))
+                if !self.proposal.as_ref().is_some_and(Proposal::changes_nothing) {
+                    return Ok(None);
+                }
+                // The first request may have ended before it could accept the drop.
+                Some(self.success_redirect("", &self.accept_drop().await.join(" ")))
             }
         })
+    }
+
+    async fn accept_drop(&self) -> Vec<String> {
+        Box::pin(acceptance::send(self.visit, self.action, &self.values)).await
     }
 
     /// Checks the subject's name and the user's own password, if the form asks for them.
@@ -289,12 +301,13 @@ impl<'a> Draft<'a> {
         self.visit.show(Ok(page.section(section)))
     }
 
-    fn success_response(&self, response: Response) -> Result<Response> {
+    async fn success_response(&self, response: Response) -> Result<Response> {
         Ok(match self.action.then {
             NextStep::Screen | NextStep::Page(_) => {
-                let record = header(&response, "quartermaster-record").unwrap_or_default();
-                let warning = [preview::replacements(&response), api::warnings(&response)].concat().join(" ");
-                self.success_redirect(record, &warning)
+                let record = header(&response, "quartermaster-record").unwrap_or_default().to_owned();
+                let warnings =
+                    [preview::replacements(&response), acceptance::warnings(self.action, &response)].concat();
+                self.success_redirect(&record, &[warnings, self.accept_drop().await].concat().join(" "))
             }
             NextStep::Token => {
                 self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
@@ -443,6 +456,10 @@ impl<'a> Draft<'a> {
             if self.visit.may(Right::ManageTrust) {
                 self.values.set(PREVIEWED, proposal.fingerprint().unwrap_or_default());
             }
+            if self.action.id == RENEW_ACTION && proposal.fingerprint().is_some() {
+                let planned = proposal.planned().await?;
+                sections.extend(self.drop_section(&planned).await?);
+            }
             return Ok(sections);
         }
 
@@ -451,8 +468,19 @@ impl<'a> Draft<'a> {
         if self.needs_preview() && self.action.fields.iter().any(|field| field.kind != Kind::Document) {
             sections.insert(0, self.own_changes(&call));
         }
+        if self.action.id == RENEW_ACTION {
+            let planned = PlannedLicense::new(self.values.get(upload::TEXT), Vec::new());
+            sections.extend(self.drop_section(&LicenseWarningsQuery::new(vec![planned])).await?);
+        }
         self.values.set(PREVIEWED, fingerprint(&call.body));
         Ok(sections)
+    }
+
+    /// Shows what the license that is being renewed would still lose. It comes last, just above its checkbox.
+    async fn drop_section(&mut self, planned: &LicenseWarningsQuery) -> Result<Option<Section>> {
+        let renewed = Box::pin(acceptance::remaining_drop(self.visit, planned)).await?;
+        self.shows_drop = renewed.is_some();
+        Ok(renewed.map(|license| acceptance::section(self.visit, &license)))
     }
 
     /// Shows how the input differs from the form's initial values.
@@ -481,6 +509,7 @@ impl<'a> Draft<'a> {
             inputs.push(Input { autocomplete: "current-password", is_required: true, ..old });
         }
         inputs.extend(self.proposal.iter().flat_map(Proposal::inputs));
+        inputs.extend(acceptance::input(self.visit, &self.values).filter(|_| self.shows_drop));
         // Below the preview of uploaded files, an empty file input would suggest that they must be chosen again.
         if self.proposal.is_none() || self.values.get(upload::FILES).is_empty() {
             for field in action.fields {

@@ -2,6 +2,7 @@
 //!
 //! A form's *subject* is the object that it creates or changes, such as a pool.
 
+mod acceptance;
 mod action;
 mod actions;
 mod draft;

@@ -7,12 +7,17 @@ use std::cmp::Reverse;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{self as api, DryRunChanges, DryRunReplay, Pool, QuotaState, Replay, User, UserGroup};
+use quartermaster_presentation::issuing::can_renew;
+use quartermaster_types::api::{
+    self as api, DryRunChanges, DryRunReplay, ExpiringLicense, Pool, QuotaState, Replay, User, UserGroup,
+};
 use quartermaster_types::quantity::counted;
 use serde_json::Value;
 
+use super::acceptance::{self, RENEW_ACTION};
 use super::action::Action;
-use crate::api::{Call, Result, body, warnings};
+use super::issuing;
+use crate::api::{Call, Result, body};
 use crate::screens::licenses;
 use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Section, Table, Tone, joined, sentence, words};
@@ -31,16 +36,28 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
     let response = visit.api.write(&Call { url, ..call.clone() }).await?;
 
     // One JSON object may contain a license, a list of changes and a replay. Each part that is present gets a section.
-    let license = match body(&response) {
-        Ok(license) => Some(
-            Section::new("The license")
-                .block(licenses::facts(visit, &license))
-                .blocks(replacements(&response).into_iter().map(Block::text)),
-        ),
-        Err(_) => None,
-    };
+    let mut license = None;
+    if let Ok(new) = body(&response) {
+        check_renewal(visit, action, &new).await?;
+        let replaced = replacements(&response).into_iter().map(Block::text);
+        license = Some(Section::new("The license").block(licenses::facts(visit, &new)).blocks(replaced));
+    }
+    let expiring = body::<api::Page<ExpiringLicense>>(&response).map(|page| page.items).unwrap_or_default();
+    let drops = expiring.iter().map(|license| acceptance::section(visit, license));
     let effects = effects(visit, action, &response).await;
-    Ok(consequences(&warnings(&response)).into_iter().chain(license).chain(effects).collect())
+    let consequences = consequences(&acceptance::warnings(action, &response));
+    Ok(consequences.into_iter().chain(license).chain(drops).chain(effects).collect())
+}
+
+/// Refuses a signed file in the form Renew if it is for something else than the form's license.
+async fn check_renewal(visit: &Visit, action: &Action, new: &api::License) -> Result<()> {
+    if action.id == RENEW_ACTION
+        && let Ok(old) = visit.api.get::<api::License>(Url::api("licenses").join(visit.param("name"))).await
+        && !can_renew(new, &old)
+    {
+        return Err(issuing::not_a_renewal(&old));
+    }
+    Ok(())
 }
 
 /// Adds the parameters that ask for a dry run with its effects.
@@ -48,7 +65,7 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
     let replay = if action.replays { REPLAY } else { "" };
     let url = url.with("dry_run", true).with("changes", true).with("replay", replay);
     // A renewal is replayed without the license that it follows. An empty value omits a parameter.
-    url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" })
+    url.with("instead_of", if action.id == RENEW_ACTION { visit.param("name") } else { "" })
 }
 
 /// Returns the sections for the changes, the replay and the effects on access in the response to a dry run.

@@ -48,7 +48,7 @@ pub(super) fn link_to_omitted(visit: &Visit, digest: &Digest<'_>) -> Option<Link
 /// Shows a row of related items. The worst one is the headline, and each distinct remedy gets a button.
 fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
     let mut buttons: Vec<Link> = Vec::new();
-    for button in row.items().map(|item| action(visit, item)) {
+    for button in row.items().flat_map(|item| std::iter::once(action(visit, item)).chain(accept_button(visit, item))) {
         if buttons.iter().all(|earlier| earlier.label != button.label) {
             buttons.push(button);
         }
@@ -61,9 +61,11 @@ pub(super) fn badge(visit: &Visit, item: &AttentionItem) -> Cell {
 }
 
 pub(super) fn issue(visit: &Visit, row: &Row<'_>) -> Cell {
-    // The API's advice for this item names a command, which the console's form makes unnecessary.
+    // The API's advice for these items names a command, which the console's forms make unnecessary.
     let next_step = if row.worst.kind == "no_license" {
         "upload a license, or issue your own"
+    } else if row.worst.can_accept {
+        "install a renewal, or accept the expiry if the drop is intended"
     } else {
         row.worst.next_step.as_str()
     };
@@ -115,6 +117,11 @@ pub(super) fn remedy_button(visit: &Visit, item: &AttentionItem) -> Option<Link>
     let mut button = forms::button(visit, id, item.target.as_deref().unwrap_or_default())?;
     label.clone_into(&mut button.label);
     Some(button)
+}
+
+/// Returns the button that accepts the expiry that an item is about, if that would end the item.
+pub(super) fn accept_button(visit: &Visit, item: &AttentionItem) -> Option<Link> {
+    forms::button(visit, "accept-expiry", item.name.as_deref().filter(|_| item.can_accept)?)
 }
 
 /// Returns the id of the form that applies a remedy, and the label of its button.

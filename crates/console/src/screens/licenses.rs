@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::projection::status::messages::Category;
 use quartermaster_presentation::fields::{name, names};
 use quartermaster_presentation::vendors;
@@ -141,12 +142,14 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
 
     let state = installed_state(&license, lapses(visit).await?.contains(id));
+    let mut actions = vec!["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"];
+    if license.expires.is_some() && visit.rules.accepts_expiries() {
+        actions.insert(2, if license.acceptance.is_some() { "withdraw-acceptance" } else { "accept-expiry" });
+    }
+
     let mut page = Page::new("licenses", &license.display_name())
         .links(visit.history(id))
-        .actions(
-            visit
-                .actions(&["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"], id),
-        )
+        .actions(visit.actions(&actions, id))
         .section(own_items::of(visit, Topic::License, &[id]).await)
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))
         .section(Section::new("Origin").half().block(Block::facts(origin)))
@@ -181,14 +184,16 @@ pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
 }
 
 fn facts_with(visit: &Visit, license: &License, state: Cell) -> Block {
-    Block::facts([
+    let accepted = license.acceptance.as_ref().map(|acceptance| ("Expiry accepted by", Cell::text(&acceptance.user)));
+    let facts = [
         ("Label", Cell::text(&license.label)),
         ("Owner", Cell::text(&license.owner)),
         ("State", state),
         ("Grants", entitlements(visit, license)),
         ("Starts", visit.clock.time(license.starts)),
         ("Expires", visit.clock.end(license.expires)),
-    ])
+    ];
+    Block::facts(facts.into_iter().chain(accepted))
 }
 
 pub(super) fn link(visit: &Visit, text: &str, id: &str) -> Cell {

@@ -4,7 +4,7 @@ use quartermaster_core::domain::slave::transient::host_of;
 use quartermaster_presentation::health::Row;
 use quartermaster_types::api::{Attention, AttentionItem, Remedy, Slave, Topic};
 
-use super::attention::{badge, issue, remedy_button};
+use super::attention::{accept_button, badge, issue, remedy_button};
 use crate::url::Url;
 use crate::view::{Block, Cell, Section, Table};
 use crate::visit::Visit;
@@ -67,7 +67,7 @@ async fn section(
 /// Unlike the header's list, this one has no links to the items' pages, because the reader is already there.
 fn table(visit: &Visit, items: &[AttentionItem]) -> Table {
     let rows = items.iter().map(|item| {
-        let buttons = Vec::from_iter(remedy_button(visit, item));
+        let buttons = remedy_button(visit, item).into_iter().chain(accept_button(visit, item)).collect();
         vec![badge(visit, item), issue(visit, &Row::from(item)), Cell::links(buttons)]
     });
     Table::new(&["Level", "Issue", "Action"], rows)

@@ -123,6 +123,10 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
                     .link(visit.page("source").with("name", first))
                     .note(format!("On {}", joined(&license.sources))),
             };
+            let name = match &license.acceptance {
+                Some(acceptance) => name.note(format!("Expiry accepted by {}", acceptance.user)),
+                None => name,
+            };
             [name, visit.clock.end(Some(license.expires))].into_iter()
         };
 
@@ -139,7 +143,7 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
 }
 
 /// Returns the cells of the columns "What is lost", "Peak use" and "Without renewal".
-fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
+pub(crate) fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
     let used = match (loss.peak, loss.current) {
         (Some(peak), _) => {
             let usual = loss.daily.as_ref().map(|daily| format!("95% of days: {}", loss.needed(daily.p95)));

@@ -17,6 +17,7 @@ use super::cluster::settings::Settings;
 use super::fair_use::repeats::RefusalCount;
 use super::gate::GateEvent;
 use super::job::JobEvent;
+use super::license::acceptance::Acceptance;
 use super::license::issuer_key::TrustedKey;
 use super::license::{Format, License, LicenseId};
 use super::name::{Map, Name, Set, SlaveId};
@@ -234,6 +235,10 @@ pub enum Event {
     LateUsageReported(Box<LateUsageReported>),
     /// An agent's notice was stored or withdrawn.
     Notice(Box<NoticeEvent>),
+    /// The expiry of a license was accepted, or the license took over the acceptance of one that it replaces.
+    ExpiryAccepted { license: LicenseId, acceptance: Arc<Acceptance> },
+    /// The acceptance of a license's expiry was withdrawn.
+    AcceptanceWithdrawn { license: LicenseId },
 }
 
 /// A usage report and its result.

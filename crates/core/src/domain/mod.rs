@@ -88,6 +88,7 @@ fn decide_command<'a>(
     command: &'a Command,
 ) -> Result<Decision<'a>, Refusal> {
     let actor = &intent.actor;
+    let with_acceptance = |events| license::acceptance::carry_over(state, events);
     let events = match command {
         Command::InitCluster(init) => cluster::init(state, stamp, init),
         Command::ChangeSettings { settings, schedule } => {
@@ -97,11 +98,12 @@ fn decide_command<'a>(
         Command::AdoptRules { rules } => cluster::legacy::adopt(state, *rules),
         Command::TrustKey(key) => license::issuer_key::trust(state, key),
         Command::DistrustKey { key } => license::issuer_key::distrust(state, key),
-        Command::InstallLicense { license, replaced: None } => license::install(state, license),
+        Command::InstallLicense { license, replaced: None } => license::install(state, license).map(with_acceptance),
         Command::InstallLicense { license, replaced: Some(replaced) } => {
-            license::replacement::decide(state, license, replaced)
+            license::replacement::decide(state, license, replaced).map(with_acceptance)
         }
         Command::RemoveLicense { license } => license::remove(state, license),
+        Command::AcceptExpiry { licenses, undo } => license::acceptance::decide(state, &actor.user, licenses, *undo),
         Command::GrantBuiltin { grant } => license::grant(state, *grant),
         Command::ActivateGroup { group } => license::stack::activate(state, group),
         Command::CreatePool(create) => pool::create(state, actor, create),
@@ -121,7 +123,7 @@ fn decide_command<'a>(
         Command::Mark => Ok(vec![Event::StateMarked]),
         Command::Seat(command) => seat::decide(state, stamp, intent, command),
         Command::Job(command) => job::decide(state, actor, command),
-        Command::ReplaceLicense(request) => license::in_force::replace(state, request),
+        Command::ReplaceLicense(request) => license::in_force::replace(state, request).map(with_acceptance),
         Command::StartGrant(request) => license::in_force::start(state, request),
         Command::RevokeLicense { license, series } => license::revocation::revoke(state, license, *series),
         Command::SetPolicy { policy, choice } => cluster::policy::set(state, *policy, *choice),
@@ -141,6 +143,7 @@ fn decide_command<'a>(
 
 /// Applies one event to the state, whose time must already be that of the event's record. This cannot fail, because the
 /// decision was made when the event was written.
+#[expect(clippy::too_many_lines, reason = "one arm for each event")]
 pub fn evolve(state: &mut State, event: &Event) {
     match event {
         Event::ClusterInitialized { cluster_id, name, settings, calendar, rules } => {
@@ -154,6 +157,10 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::LicenseRemoved { license } => license::removed(state, license),
         Event::LicenseStarted { license } => license::started(state, license),
         Event::LicenseExpired { license } => license::expired(state, license),
+        Event::ExpiryAccepted { license, acceptance } => {
+            state.licensing.acceptances.insert(*license, acceptance.clone());
+        }
+        Event::AcceptanceWithdrawn { license } => drop(state.licensing.acceptances.remove(license)),
         Event::WarningsReset { stack, through } => license::stack::warnings_reset(state, stack, *through),
         Event::GroupActivated { group } => license::stack::activated(state, group),
         Event::PoolCreated { uid, name, stack, quota, members, description, fixed } => {

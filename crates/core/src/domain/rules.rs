@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -255,5 +255,12 @@ predicates! {
         keeps_borrowed_seats,
     }
     // The versions above have been released, so new predicates belong here.
-    RULES_15 {}
+    RULES_15 {
+        /// A person can accept the expiry of a license.
+        accepts_expiries,
+        /// An expired license is remembered after its removal, if another one ends within a day of it.
+        remembers_removed_licenses,
+        /// A report for an earlier day also records the pool that its slave is in today.
+        places_slaves_by_late_reports,
+    }
 }

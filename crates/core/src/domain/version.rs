@@ -81,6 +81,7 @@ impl<'a> VersionedObject<'a> {
             | Command::DistrustKey { .. }
             | Command::InstallLicense { .. }
             | Command::RemoveLicense { .. }
+            | Command::AcceptExpiry { .. }
             | Command::GrantBuiltin { .. }
             | Command::ActivateGroup { .. }
             | Command::CreatePool(_)

@@ -18,6 +18,7 @@ use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::command::{Command, CommandKind, IdempotencyKey, Intent, IntentId};
 use quartermaster_core::domain::engine::record::{Outcome, RECORD_FORMAT, Record};
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event, ReportCounted};
+use quartermaster_core::domain::license::acceptance::{Acceptance, Remainder};
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
 use quartermaster_core::domain::license::{Format, License, Term};
@@ -178,7 +179,16 @@ fn events() -> Vec<Event> {
     .chain(crate::oidc::sample_events())
     .chain(crate::gates::sample_events())
     .chain([crate::accounting::sample_event(), crate::late_usage::sample_event()])
+    .chain([
+        Event::ExpiryAccepted { license: id, acceptance: acceptance().into() },
+        Event::AcceptanceWithdrawn { license: id },
+    ])
     .collect()
+}
+
+fn acceptance() -> Acceptance {
+    let remaining = vec![Remainder { kind: "seats".into(), name: "review".into(), amount: 3 }];
+    Acceptance { expires: Moment(9), remaining, user: "ann".into(), at: Moment(5) }
 }
 
 /// Every event about seats, and a license that grants some.

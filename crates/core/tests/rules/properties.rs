@@ -204,6 +204,7 @@ const EVENTS: &[&str] = &[
     "DayClosed",
     "LicenseStarted",
     "LicenseExpired",
+    "ExpiryAccepted",
     "WarningsReset",
     "GroupActivated",
     "PoolCreated",

@@ -34,6 +34,7 @@ pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String
         target: None,
         due_at: None,
         summarizes: None,
+        can_accept: false,
     }
 }
 

@@ -2,6 +2,9 @@
 
 use super::quoted;
 
+/// The command that accepts the expiry of the licenses whose ids follow.
+pub const ACCEPT_EXPIRY: &str = "quartermaster license accept-expiry";
+
 /// Returns a command with a name as its argument, and its options.
 pub fn with_name(command: &str, name: &str, options: &str) -> String {
     let word = quoted(name);

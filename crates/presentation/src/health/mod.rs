@@ -12,7 +12,7 @@ mod ranking;
 
 pub use attention::{Advice, attention, item, problems, quoted};
 pub use certificates::distrusts;
-pub use command::{option, with_name};
+pub use command::{ACCEPT_EXPIRY, option, with_name};
 pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;

@@ -14,7 +14,7 @@ mod terms;
 mod unsigned;
 
 pub use input::{Input, Skipped};
-pub use original::Original;
+pub use original::{Original, can_renew};
 pub use plan::{Choices, Plan, Step};
 use quartermaster_types::api::License;
 use quartermaster_types::text::controls_terminal;

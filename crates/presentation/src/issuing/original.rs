@@ -78,6 +78,17 @@ impl Original {
 
     /// Returns true if the copy already has all terms that the input states.
     pub(super) fn agrees_with(&self, copy: &License) -> bool {
+        let may_add_features = false;
+        self.has_terms_of(copy, may_add_features)
+    }
+
+    /// Like [`Original::agrees_with`], but also true for the copy of a file, which lacks features that a response lists.
+    pub(super) fn describes(&self, copy: &License) -> bool {
+        let may_add_features = true;
+        self.has_terms_of(copy, may_add_features)
+    }
+
+    fn has_terms_of(&self, copy: &License, may_add_features: bool) -> bool {
         let Ok(new) = self.preview(Some(copy)) else { return false };
         // The API does not list Immuta's features, but the id is a hash of all claims.
         if self.terms.format == Format::Immuta {
@@ -94,8 +105,10 @@ impl Original {
         if let ([Term::Volume { features: new, .. }], [Term::Volume { features: old, .. }]) =
             (&*new.terms, &mut *old_terms)
         {
-            let (fewer, more) = if self.terms.is_response { (&*old, new) } else { (new, &*old) };
-            if fewer.iter().all(|feature| more.contains(feature)) {
+            let is_subset = |fewer: &[String], more: &[String]| fewer.iter().all(|feature| more.contains(feature));
+            let is_implied =
+                if self.terms.is_response { may_add_features && is_subset(old, new) } else { is_subset(new, old) };
+            if is_implied {
                 old.clone_from(new);
             }
         }
@@ -125,6 +138,11 @@ impl Original {
         other.terms.iter().any(|term| std::mem::discriminant(term) == kind)
     }
 
+    /// Returns true if this license can be the renewal of `other`, which may be built in.
+    pub fn can_renew(&self, other: &License) -> bool {
+        self.can_replace(other) || (other.key.is_none() && can_renew(&self.license, other))
+    }
+
     pub(super) fn overlap_ms(&self, other: &License) -> u64 {
         let starts = self.license.starts.max(other.starts).millis();
         end_ms(&self.license).min(end_ms(other)).saturating_sub(starts)
@@ -141,6 +159,20 @@ impl Original {
         }
         Ok(())
     }
+}
+
+/// Returns true if two installable licenses grant the same kind of thing, so that `new` can be the renewal of `old`.
+pub fn can_renew(new: &License, old: &License) -> bool {
+    let is_alike = |terms: (&Term, &Term)| match terms {
+        (Term::Level { level, .. }, Term::Level { level: other, .. }) => {
+            level == other || new.format == old.format || old.key.is_none()
+        }
+        (Term::Volume { .. } | Term::Seats { .. } | Term::Accounts { .. } | Term::Features { .. }, other) => {
+            std::mem::discriminant(terms.0) == std::mem::discriminant(other)
+        }
+        _ => false,
+    };
+    new.terms.iter().any(|term| old.terms.iter().any(|other| is_alike((term, other))))
 }
 
 /// Returns a license's stack and sourcetypes, if the name of the stack is derived from them.

@@ -108,8 +108,8 @@ impl<'a> Plan<'a> {
         // The surest matches come first, so that no original takes the copy of another. A license that has not begun
         // cannot replace a valid one, because that would leave a gap.
         let matches: [fn(&Original, &License) -> bool; 3] = [
-            |original, other| original.has_copy(other) && original.agrees_with(other),
-            |original, other| original.may_have_copy(other) && original.agrees_with(other),
+            |original, other| original.has_copy(other) && original.describes(other),
+            |original, other| original.may_have_copy(other) && original.describes(other),
             |original, other| original.has_copy(other) && !leaves_gap(&original.license, other),
         ];
         for is_match in matches {
@@ -146,6 +146,17 @@ impl<'a> Plan<'a> {
         valid.filter(move |license| {
             !replaced.contains(&license.id) && self.listed_formats.contains(&license.format.as_str())
         })
+    }
+
+    /// Returns true if the plan installs something, but keeps this license. Asking to replace it has no effect if the input
+    /// still has it, because the next import would bring it back.
+    pub fn keeps(&self, license: &License) -> bool {
+        let is_replaced = |step: &Step<'_>| {
+            // The cluster itself removes the built-in license that gives way to Elasticsearch's.
+            let is_built_in = license.key.is_none() && step.original.is_exclusive() && step.original.can_renew(license);
+            is_built_in || step.replaced.iter().any(|old| old.id == license.id)
+        };
+        self.changes().next().is_some() && !self.changes().any(is_replaced)
     }
 
     /// Lets the most similar new copy replace a license that the user has named.

@@ -30,6 +30,7 @@ use quartermaster_core::projection::slave::needs_pool;
 use quartermaster_core::projection::stack;
 use quartermaster_core::projection::status::forecast::{Basis, Item, forecast};
 use quartermaster_core::projection::status::messages::{self, Category};
+use quartermaster_core::projection::status::overage::{self, Overage};
 use quartermaster_core::signing::format_name;
 use quartermaster_replica::metrics::{self, Exposition, value};
 use quartermaster_replica::{Consistency, Status, Unavailable, View};
@@ -114,6 +115,7 @@ fn state_metrics(text: &mut Exposition, view: View, context: &Context, seat_coun
     use_and_limits(text, state);
     shortfalls(text, state);
     volumes(text, state);
+    overages(text, state);
 
     // Start every counter at zero: if a series only appeared with the first report, `rate` would miss it.
     let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
@@ -250,7 +252,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     let mut lost = Vec::new();
     for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
         let id = hex(&license.id[..6]);
-        let losses = coverage.losses(license);
+        let losses = coverage.warned_losses(license);
         for loss in &losses {
             let [kind, name] = loss.allowance.labels().map(str::to_owned);
             // `u64::MAX` stands for an unlimited entitlement.
@@ -331,6 +333,20 @@ fn volumes(text: &mut Exposition, state: &State) {
     let start_of_today = state.calendar.starts[0];
     text.one(metrics::DAY_ROLLOVER, value(start_of_today.seconds()));
     text.one(metrics::DAY_ENDS, value(state.calendar.ends.seconds()));
+}
+
+/// Exports the excess of closed days, which today's gauges never show if it is reported afterwards.
+fn overages(text: &mut Exposition, state: &State) {
+    let stacks = overage::of_stacks(state).map(|(stack, overage)| (vec![stack.id.as_str(), ""], overage));
+    let pools =
+        overage::of_pools(state).map(|(pool, overage)| (vec![pool.stack.as_str(), pool.name.as_str()], overage));
+    let all: Vec<_> = stacks.take(MAX_SERIES).chain(pools.take(MAX_SERIES)).collect();
+
+    let mut gauge = |name: &str, number: fn(&Overage) -> u64| {
+        text.gauge(name, all.iter().map(|(labels, overage)| (labels.clone(), value(number(overage)))));
+    };
+    gauge(metrics::OVERAGE, |overage| overage.usage.used_bytes - overage.usage.quota_bytes);
+    gauge(metrics::OVERAGE_DAY, |overage| overage.starts.seconds());
 }
 
 /// Counts slaves by state. This iterates over all slaves, which takes 0.1 seconds for a million, so it must not run on

@@ -223,14 +223,26 @@ impl Log {
         if self.style.compression != Compression::Gzip || self.last_look.is_none() || self.is_private() {
             return;
         }
+
+        // The agent identifies content by its first kilobyte. A smaller log can count again if it is unpacked and packed
+        // between two scans, which "Inexact layouts" in the manual covers.
+        if self.unpacked(index).len() < 1_024 {
+            return;
+        }
         self.unpack_file(index);
+    }
+
+    fn unpacked(&self, index: usize) -> Vec<u8> {
+        let archive = fs::File::open(&self.files[index].path).expect("the archive exists");
+        let mut text = Vec::new();
+        GzDecoder::new(archive).read_to_end(&mut text).expect("gzip");
+        text
     }
 
     /// Runs `gunzip` on the archive that has been rotated `index` times.
     pub(crate) fn unpack_file(&mut self, index: usize) {
         let archive = self.files[index].path.clone();
-        let mut text = Vec::new();
-        GzDecoder::new(fs::File::open(&archive).expect("the archive exists")).read_to_end(&mut text).expect("gzip");
+        let text = self.unpacked(index);
         let plain = archive.with_extension("");
         self.create(&plain);
         self.machine.append(&plain, &text);

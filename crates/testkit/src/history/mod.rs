@@ -222,6 +222,7 @@ fn command() -> impl Strategy<Value = Command> {
         4 => seats::command(),
         1 => jobs::any_license().prop_map(|license| Command::InstallLicense { license: Box::new(license), replaced: None }),
         2 => jobs::any_command(),
+        2 => (0_u8..6, prop::bool::weighted(0.2)).prop_map(|(number, undo)| Command::AcceptExpiry { licenses: vec![sha256(&[format!("license {number}").as_bytes()])], undo }),
         4 => a_replacement().prop_map(Command::ReplaceLicense),
         1 => a_replacement().prop_map(|replacement| Command::InstallLicense { license: replacement.license, replaced: None }),
         2 => (any::<bool>(), prop::sample::select(vec!["basic", "trial", "gold", "x"]), any::<bool>()).prop_map(|(basic, kind, acknowledged)| Command::StartGrant(StartGrant {

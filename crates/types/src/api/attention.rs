@@ -52,6 +52,9 @@ pub struct AttentionItem {
     /// than 0.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summarizes: Option<u64>,
+    /// True if accepting the expiry of the named license would end this item. Absent if it is false.
+    #[serde(default, skip_serializing_if = "super::request::is_default")]
+    pub can_accept: bool,
 }
 
 string_enum! {

@@ -80,6 +80,10 @@ events! {
     LicenseExpired { license: String }
     /// A license, or its whole series, was revoked and can never be installed again.
     LicenseRevoked { license: String, series: Option<Series> }
+    /// The expiry of a license was accepted, or the license took over the acceptance of one that it replaces.
+    ExpiryAccepted { license: String, acceptance: super::Acceptance }
+    /// The acceptance of a license's expiry was withdrawn.
+    AcceptanceWithdrawn { license: String }
     /// A stack's warnings were reset, up to and including the day `through`.
     WarningsReset { stack: String, through: Date }
     /// A license group became the active one.

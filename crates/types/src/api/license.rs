@@ -65,6 +65,9 @@ pub struct License {
     /// In the response to an installation, the licenses that it removes. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<ReplacedLicense>,
+    /// The acceptance of the license's expiry. Absent in lists, and if there is none that holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acceptance: Option<Acceptance>,
 }
 
 impl License {
@@ -74,6 +77,34 @@ impl License {
         let License { id, format, label, kind, issue, .. } = self;
         LicenseName { id, format, label, kind, issue }.to_string()
     }
+}
+
+/// The decision that a license may expire without a warning. It holds unless less would remain than was accepted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Acceptance {
+    /// The user who has accepted the expiry.
+    pub user: String,
+    /// The time at which it was accepted.
+    pub at: Timestamp,
+    /// The expiry that was accepted.
+    pub expires: Timestamp,
+    /// The amounts that remain afterwards.
+    pub remaining: Vec<Remainder>,
+}
+
+/// The amount of a limit that remains after an expiry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct Remainder {
+    /// The kind of limit: `quota_bytes`, `seats`, `workers`, `accounts`, `level` or `feature`.
+    pub kind: String,
+    /// The name of the stack, seat type, level or feature; empty for accounts.
+    pub name: String,
+    /// The amount; null if it is unlimited.
+    pub amount: Option<u64>,
 }
 
 /// A license that gives way to a new one.
@@ -99,6 +130,10 @@ pub struct LicenseWarnings {
     /// The licenses that would be refused. Nodes older than 0.10 do not list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusedLicense>,
+    /// What the license in the parameter `renews` would still lose at its expiry. Absent without the `view` permission, or
+    /// if that license would not be installed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewed: Option<super::ExpiringLicense>,
 }
 
 /// A planned license that cannot be installed.

@@ -108,6 +108,9 @@ pub struct ExpiringLicense {
     /// The worst verdict among `losses`; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
+    /// The acceptance of the expiry; absent if there is none that holds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acceptance: Option<super::Acceptance>,
 }
 
 impl ExpiringLicense {

@@ -410,3 +410,33 @@ async fn a_reservation_for_an_unknown_name_has_to_be_confirmed() {
     desk.send(&preview, &[]).await.is(303, "");
     assert_eq!(desk.read("seats/review").await["reservations"][0]["seats"], 1);
 }
+
+#[tokio::test]
+async fn an_expiry_is_accepted_beside_its_warning_or_with_its_renewal() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Soon", "quota": "50GB", "expires": "2026-12-10"})).await;
+    let warned = || async { desk.read("messages?category=license_expiring").await["items"][0]["license"].take() };
+    let id = warned().await.as_str().unwrap().to_owned();
+
+    let accept = format!("accept-expiry?name={id}");
+    desk.get("/ui/").await.is(200, &accept);
+    desk.get(&format!("/ui/do/{accept}")).await.is(200, "150 GB to 100 GB");
+    desk.act(&accept, &[]).await;
+    assert!(warned().await.is_null());
+    desk.get("/ui/renewals").await.is(200, "Expiry accepted by admin");
+    desk.act(&format!("withdraw-acceptance?name={id}"), &[]).await;
+    assert_eq!(warned().await, id);
+
+    let form = desk.get(&format!("/ui/do/renew-license?name={id}")).await;
+    let preview = async |claims| desk.send(&form, &[("text", &super::signed(claims))]).await;
+    preview(json!({"seats": [{"type": "cad", "count": 1}]})).await.is(400, "can renew");
+    assert!(!preview(json!({"quota": "50GB", "starts": "2026-12-11"})).await.text.contains("_accepts"));
+
+    let early = preview(json!({"quota": "50GB"})).await;
+    early.is(200, "200 GB to 150 GB");
+    assert!(!early.text.contains("license accept-expiry") && !early.form().contains_key("_accepts"));
+    for _click in 0..2 {
+        desk.send(&early, &[("_accepts", "true")]).await.is(303, "");
+    }
+    assert!(warned().await.is_null());
+}

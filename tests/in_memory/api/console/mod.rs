@@ -70,6 +70,11 @@ fn issuer() -> SigningKey {
     SigningKey::from_pem(include_str!("../transcripts/issuer.pem")).expect("is a key")
 }
 
+fn signed(claims: Value) -> String {
+    let claims = ClaimsFile::parse(&claims.to_string()).expect("are claims");
+    sign(Format::Native, &issuer(), claims, Moment(BEGIN)).expect("can be signed")
+}
+
 fn encode(text: &str) -> String {
     text.bytes().map(|byte| format!("%{byte:02x}")).collect()
 }
@@ -142,9 +147,7 @@ impl Desk {
     }
 
     async fn install(&self, claims: Value) {
-        let claims = ClaimsFile::parse(&claims.to_string()).expect("are claims");
-        let text = sign(Format::Native, &issuer(), claims, Moment(BEGIN)).expect("can be signed");
-        self.act("install-license", &[("text", &text)]).await;
+        self.act("install-license", &[("text", &signed(claims))]).await;
     }
 
     async fn api(&self, method: &str, path: &str, body: Value) -> Value {

@@ -1,6 +1,6 @@
 //! Tests of what users are told about licenses, with signed documents of all six formats.
 
-mod early_renewal;
+mod acceptance;
 mod expiry;
 mod life_cycle;
 mod names;

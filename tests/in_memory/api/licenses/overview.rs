@@ -1,6 +1,6 @@
 //! The responses from which `status --all` and the Today screen show what is owned, its use and its expiry.
 
-use quartermaster_core::domain::license::Format::{Elastic, Native, Nuix, Redis};
+use quartermaster_core::domain::license::Format::{Elastic, Native, Nuix, Redis, Splunk};
 use serde_json::json;
 
 use super::{LATER, Site, TOMORROW, claims, key, with};
@@ -74,4 +74,25 @@ async fn the_fullest_meter_has_the_largest_share_and_no_outdated_value() {
     assert_eq!(fullest().await, ["small 3"]);
     estate.run_until(DAY);
     assert_eq!(fullest().await, ["large null"]);
+}
+
+#[tokio::test]
+async fn a_copy_without_reported_use_is_not_called_enough() {
+    for (format, amounts, expected) in [
+        (Native, json!({"quota": 5}), "enough"),
+        (Native, json!({"seats": [{"type": "review", "count": 5}]}), "enough"),
+        (Splunk, json!({"quota": 5}), "unknown"),
+        (Nuix, json!({"shortname": "review", "count": 5}), "unknown"),
+    ] {
+        let site = Site::new().await;
+        let claim = match format {
+            Splunk => "expiration_time",
+            Nuix => "expiry",
+            _ => "expires",
+        };
+        site.install(format, with(amounts, claim, "2026-12-12")).await;
+        site.estate.run_until(4 * DAY);
+        let renewals = site.estate.get("renewals?from=2026-11-23&to=2026-11-24").await;
+        assert_eq!(renewals["licenses"][0]["verdict"]["result"], expected, "{renewals}");
+    }
 }

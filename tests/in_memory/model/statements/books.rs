@@ -277,9 +277,7 @@ impl Figures<'_> {
         let (model, horizon, mut lines) = (self.model, self.model.now + within_days * DAY, Vec::new());
         let installed = model.licenses.iter().enumerate().filter(|(_, it)| it.removed.is_none());
         for (index, license) in installed.filter(|(_, it)| it.expires <= horizon) {
-            let bytes =
-                |day| self.adjusted(day, |pool| pool.is_some_and(|pool| model.pools[pool].stack == license.stack));
-            let drop = if license.stack == SEATS { model.drop_of(license) } else { model.drop_with(license, bytes) };
+            let drop = model.drop_of(license);
             lines.extend(
                 (drop.is_some() || license.until() > model.now)
                     .then(|| format!("L{index} {}", written(license.expires))),
@@ -287,8 +285,7 @@ impl Figures<'_> {
             let Some((before, after)) = drop else { continue };
             if license.stack == SEATS {
                 // Each seat has two workers.
-                let workers = model.drop_with(license, |day| model.days[day].peak_workers.div_ceil(2));
-                for (kind, each) in [("seats", 1)].into_iter().chain(workers.map(|_| ("workers", 2))) {
+                for (kind, each) in [("seats", 1), ("workers", 2)] {
                     let peaks = self.peaks(kind == "workers");
                     let used = above(&peaks, each * after);
                     lines.push(format!("L{index} {kind} {} {} {used} {}", each * before, each * after, ranks(&[])));

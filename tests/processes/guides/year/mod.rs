@@ -14,15 +14,16 @@ mod vendors;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 
-use jiff::civil::{Date, DateTime};
+use jiff::civil::{Date, DateTime, Weekday};
 use jiff::tz::Offset;
 use jiff::{Timestamp, ToSpan as _};
 use quartermaster_testkit::{Command, require};
 use serde_json::{Value, json};
 use site::Site;
-use story::{Step, Visit};
+use story::{Rate, Step, Visit};
 use vendors::Vendor;
 
 use super::{ROOT, read};
@@ -73,11 +74,11 @@ struct Year {
     first_day: Date,
     today: Date,
     last_backup: Date,
-    check_options: String,
+    /// True if the check runs at every hour of the next visit.
+    is_hourly: bool,
     /// The state in the check's latest mail, which is what the administrator believes.
     state: String,
-    /// The bytes that each slave currently uses in a day.
-    rates: BTreeMap<String, u64>,
+    rates: BTreeMap<String, Rate>,
     /// What the slaves have really used, whether or not they could report it.
     ledger: Vec<Usage>,
     unsent_reports: Vec<Value>,
@@ -100,7 +101,7 @@ impl Year {
             first_day: setup.day,
             today: setup.day,
             last_backup: Date::ZERO,
-            check_options: String::new(),
+            is_hourly: false,
             state: String::new(),
             rates: BTreeMap::new(),
             ledger: Vec::new(),
@@ -110,6 +111,10 @@ impl Year {
             failures: Vec::new(),
         };
         year.site.servers.lock().today = setup.day;
+        // The script's first night also repeats the days before the story.
+        for days in 1..=2 {
+            year.site.store_database_backup(setup.day - days.days(), 0);
+        }
         year.follow(&setup.steps);
         assert!(year.failures.is_empty(), "{}", year.failures.join("\n"));
 
@@ -133,8 +138,11 @@ impl Year {
             self.last_backup = self.today;
         }
 
+        self.check_hourly(NIGHT + 1..EVENING);
         self.pass_day();
-        self.run_check();
+        self.run_check(EVENING);
+        self.check_hourly(EVENING + 1..24);
+        self.is_hourly = false;
 
         let this_month = self.today.first_of_month();
         for month in self.first_day.series(1.month()).take_while(|month| *month < this_month) {
@@ -148,6 +156,7 @@ impl Year {
     fn pass_night(&mut self) {
         self.today += 1.day();
         self.todays_mails.clear();
+        self.check_hourly(0..NIGHT + 1);
         self.site.set_clock(self.today.at(NIGHT, 30, 0, 0));
         if self.today == self.first_day + 6.months() {
             self.site.renew_token();
@@ -163,7 +172,10 @@ impl Year {
         self.site.set_clock(evening);
 
         let sequence = (self.today - self.first_day).get_days() + 1;
-        for (slave, &bytes) in self.rates.iter().filter(|(_, bytes)| **bytes > 0) {
+        let is_weekend = matches!(self.today.weekday(), Weekday::Saturday | Weekday::Sunday);
+        let is_active = |rate: &Rate| rate.gigabytes > 0 && !(is_weekend && rate.rests_on_weekends);
+        for (slave, rate) in self.rates.iter().filter(|(_, rate)| is_active(rate)) {
+            let bytes = rate.gigabytes * GB;
             self.ledger.push(Usage { day: self.today, slave: slave.clone(), bytes });
             if slave == SCRIPT_HOST {
                 self.site.store_database_backup(self.today, bytes);
@@ -181,15 +193,20 @@ impl Year {
         }
     }
 
-    fn run_check(&mut self) {
-        // At the time of the reports, an age would be a whole number of days, and could be rounded either way.
-        self.site.set_clock(self.today.at(EVENING, 5, 0, 0));
+    fn check_hourly(&mut self, hours: Range<i8>) {
+        if self.is_hourly {
+            hours.for_each(|hour| self.run_check(hour));
+        }
+    }
 
-        let line = format!("{} {}", cron::command(CHECK_PAGE, "check_quartermaster"), self.check_options);
+    fn run_check(&mut self, hour: i8) {
+        // At the time of the reports, an age would be a whole number of days, and could be rounded either way.
+        self.site.set_clock(self.today.at(hour, 5, 0, 0));
+
+        let line = cron::command(CHECK_PAGE, "check_quartermaster");
         let body = if self.site.cluster.get(0, "/api/v1/attention").to_string().contains("disk_nearly_full") {
-            // The free space of this machine is not part of the story, which ignores at most one item itself.
-            let body = self.site.run_job(ADMIN_HOST, &format!("{line} --ignore disk_nearly_full"));
-            body.replace(", 1 ignored item", "").replace("2 ignored items", "1 ignored item")
+            // The free space of this machine is not part of the story.
+            self.site.run_job(ADMIN_HOST, &format!("{line} --ignore disk_nearly_full")).replace(", 1 ignored item", "")
         } else {
             self.site.run_job(ADMIN_HOST, &line)
         };
@@ -197,7 +214,7 @@ impl Year {
         if let Some((summary, _)) = body.split_once(':') {
             self.state = summary.replace("QUARTERMASTER ", "");
         }
-        self.mail("the check", &body);
+        self.mail(&if self.is_hourly { format!("the check at {hour:02}:05") } else { "the check".to_owned() }, &body);
     }
 
     fn mail(&mut self, sender: &str, body: &str) {
@@ -238,11 +255,9 @@ impl Year {
                 }
                 Step::Server { vendor, is_up: true } => assert!(self.site.servers.lock().down.remove(vendor)),
                 Step::Server { vendor, is_up: false } => assert!(self.site.servers.lock().down.insert(*vendor)),
-                Step::Usage { slave, gigabytes } => {
-                    self.rates.insert(slave.clone(), gigabytes * GB);
-                }
+                Step::Usage { slave, rate } => _ = self.rates.insert(slave.clone(), *rate),
                 Step::Firewall { is_open } => self.site.is_firewall_open = *is_open,
-                Step::CheckOptions(options) => self.check_options.clone_from(options),
+                Step::HourlyChecks => self.is_hourly = true,
             }
         }
     }

@@ -19,9 +19,16 @@ pub(super) enum Step {
     License(License),
     Withdraw(String),
     Server { vendor: Vendor, is_up: bool },
-    Usage { slave: String, gigabytes: u64 },
+    Usage { slave: String, rate: Rate },
     Firewall { is_open: bool },
-    CheckOptions(String),
+    HourlyChecks,
+}
+
+/// What a slave uses in a day.
+#[derive(Clone, Copy)]
+pub(super) struct Rate {
+    pub(super) gigabytes: u64,
+    pub(super) rests_on_weekends: bool,
 }
 
 pub(super) fn parse(text: &str) -> Vec<Visit> {
@@ -42,12 +49,17 @@ pub(super) fn parse(text: &str) -> Vec<Visit> {
 fn parse_step(line: &str) -> Step {
     let words: Vec<&str> = line.split_whitespace().collect();
     let rest = words[1..].join(" ");
+    let usage = |slave: &str, amount: &str, rests_on_weekends| {
+        let rate = Rate { gigabytes: amount.parse().expect(line), rests_on_weekends };
+        Step::Usage { slave: slave.to_owned(), rate }
+    };
+
     match words[..] {
         ["mail:", ..] => Step::Mail(rest),
         ["no", "mail"] => Step::NoMail,
         ["state:", _] => Step::State(rest),
         ["prints:", ..] => Step::Prints(rest),
-        ["check-options:", ..] => Step::CheckOptions(rest),
+        ["tomorrow", "is", "checked", "hourly"] => Step::HourlyChecks,
         [prompt @ ("admin$" | "db-1$"), ..] => Step::Command { host: prompt.replace('$', ""), line: rest },
         [vendor, "adds", label, "with", amount, _unit, "from", first, "to", last] => Step::License(License {
             vendor: Vendor::named(vendor),
@@ -59,10 +71,9 @@ fn parse_step(line: &str) -> Step {
         [_vendor, "withdraws", label] => Step::Withdraw(label.to_owned()),
         [vendor, "is", state @ ("up" | "down")] => Step::Server { vendor: Vendor::named(vendor), is_up: state == "up" },
         ["firewall", change @ ("opens" | "closes")] => Step::Firewall { is_open: change == "opens" },
-        [slave, "uses", amount, "GB"] => {
-            Step::Usage { slave: slave.to_owned(), gigabytes: amount.parse().expect(line) }
-        }
-        [slave, "stops"] => Step::Usage { slave: slave.to_owned(), gigabytes: 0 },
+        [slave, "uses", amount, "GB"] => usage(slave, amount, false),
+        [slave, "uses", amount, "GB", "on", "weekdays"] => usage(slave, amount, true),
+        [slave, "stops"] => usage(slave, "0", false),
         _ => panic!("unknown step: {line}"),
     }
 }

@@ -288,6 +288,52 @@ fn the_flags_of_the_command_are_choices() {
 }
 
 #[test]
+fn keep_both_hides_no_other_question() {
+    let cluster = Cluster::start(1);
+    let admin = Session::new(&cluster, 0, ADMIN);
+    cluster.run("license issue --seats review=3").succeeds();
+    for label in ["first", "second"] {
+        admin.confirm(&admin.upload(&[&cluster.signed_as("native", &json!({"label": label, "quota": "100GB"}))]));
+    }
+
+    let list = splunk_list(&[splunk(), with(splunk(), json!({"license_hash": "B2".repeat(32)}))]);
+    let mut screen = admin.upload(&[&list, &nuix()]);
+    for (number, answer) in [(0, "replace"), (1, "add"), (2, "replace")] {
+        let html = screen.response.text();
+        let mut questions = inputs(&html).filter(|tag| is_choice(tag) && between(tag, " value=\"", "\"") == answer);
+        screen.fields.insert(between(questions.nth(number).expect(&html), " name=\"", "\""), answer.to_owned());
+        if number > 0 {
+            screen = admin.submit(&screen);
+        }
+    }
+    admin.confirm(&screen);
+    assert_eq!(quota_gb(&cluster), 200);
+}
+
+#[test]
+fn renew_and_replace_do_not_ignore_their_license() {
+    let cluster = Cluster::start(1);
+    let admin = Session::new(&cluster, 0, ADMIN);
+    let copy = import(&cluster, &[&volume(100)], "").json();
+    let id = copy["items"][0]["license"]["id"].as_str().unwrap();
+    let [renew, replace] = ["renew", "replace"].map(|form| format!("{form}-license?name={id}"));
+
+    let renewal = with(splunk(), json!({"license_hash": "B2".repeat(32), "expiration_time": LATER_END}));
+    let both = splunk_list(&[splunk(), renewal]);
+    admin.post(&renew, &[], &[&redis()]).shows(400, &["can renew"]);
+    admin.post(&replace, &[], &[&both]).shows(400, &["would stay"]);
+    admin.post(&replace, &[], &[&volume(50)]).shows(200, &["It replaces"]);
+    import(&cluster, &[&both], &format!("--dry-run --instead-of {id}")).succeeds().prints("was not replaced");
+
+    let mut preview = admin.post(&renew, &[], &[&both, &redis()]);
+    preview.shows(200, &["200 GB to 100 GB"]);
+    preview.fields.insert("_accepts".to_owned(), "true".to_owned());
+    admin.confirm(&preview);
+    admin.confirm(&preview);
+    assert_eq!(cluster.get(0, &format!("/api/v1/licenses/{id}"))["acceptance"]["user"], ADMIN);
+}
+
+#[test]
 fn the_console_and_the_command_replace_each_others_quota() {
     let cluster = Cluster::start(1);
     let admin = Session::new(&cluster, 0, ADMIN);

@@ -107,6 +107,30 @@ fn a_file_and_a_response_are_the_same_license() {
 }
 
 #[test]
+fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
+    let file = splunk_file();
+    for response in [splunk_list(&[splunk()]), splunk_list(&[with(splunk(), json!({"guid": GUID}))])] {
+        let cluster = Cluster::start(1);
+        import(&cluster, &[&file], "").succeeds();
+        cluster.run("license accept-expiry").exits(2);
+        cluster.command("license accept-expiry").arg("Web logs").run().succeeds().prints("100 GB to 0 B");
+
+        let inputs: [&dyn Display; 3] = [&response, &file, &response];
+        assert_eq!(
+            inputs.map(|input| actions(&import(&cluster, &[input], ""))),
+            ["replaced", "unchanged", "unchanged"]
+        );
+        assert_eq!(cluster.get(0, SPLUNK)["entry"][0]["content"]["features"], splunk()["features"]);
+        assert_eq!(quota_gb(&cluster), 100);
+
+        let show = || cluster.command("license show").arg("Web logs").run();
+        show().succeeds().prints("ACCEPTED BY");
+        cluster.command("license accept-expiry --undo").arg("Web logs").run().succeeds();
+        show().succeeds().does_not_print("ACCEPTED BY");
+    }
+}
+
+#[test]
 fn hidden_terms_keep_their_installed_values() {
     let cluster = Cluster::start(1);
     import(&cluster, &[&nuix()], "").succeeds().prints("the expiry of Nuix review is unknown");

@@ -12,7 +12,7 @@ use quartermaster_core::domain::slave::{Row, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::backlog::LateUsageReported;
 use quartermaster_core::signing::format_name;
-use quartermaster_presentation::convert::name_list;
+use quartermaster_presentation::convert::{self, name_list};
 use quartermaster_presentation::refusal_messages;
 
 use super::{gate, job, oidc, seat, source};
@@ -49,6 +49,10 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::LicenseRemoved { license } => ApiEvent::LicenseRemoved { license: hex(&license) },
         Event::LicenseStarted { license } => ApiEvent::LicenseStarted { license: hex(&license) },
         Event::LicenseExpired { license } => ApiEvent::LicenseExpired { license: hex(&license) },
+        Event::ExpiryAccepted { license, acceptance } => {
+            ApiEvent::ExpiryAccepted { license: hex(&license), acceptance: convert::acceptance(&acceptance) }
+        }
+        Event::AcceptanceWithdrawn { license } => ApiEvent::AcceptanceWithdrawn { license: hex(&license) },
         Event::WarningsReset { stack, through } => {
             ApiEvent::WarningsReset { stack: stack.into(), through: through.into() }
         }

@@ -1,11 +1,13 @@
 //! Plans the copies of vendors' licenses, and turns the plan's open decisions into questions.
 
 use quartermaster_core::domain::time::Moment;
-use quartermaster_presentation::issuing::{Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped};
+use quartermaster_presentation::issuing::{
+    Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, name_and_id,
+};
 use quartermaster_types::api::{License, Timestamp};
 
 use super::proposal::{Change, Proposal, Row};
-use crate::api::Result;
+use crate::api::{Problem, Result};
 use crate::forms::Values;
 use crate::forms::action::fingerprint;
 use crate::view::{self, Choice, Control, sentence};
@@ -38,15 +40,18 @@ pub(super) struct Import {
     pub(super) installed: Vec<License>,
     pub(super) now: Timestamp,
     pub(super) rules: u32,
+    /// The id of the license that the form itself renews, or replaces.
+    pub(super) renewed: Option<String>,
+    pub(super) replaced: Option<String>,
 }
 
 impl Import {
-    /// Plans the copies with the answers in `values`. `replaced` is the license that the form itself replaces.
+    /// Plans the copies with the answers in `values`.
     ///
     /// The first plan uses no answers, so that answered questions stay in the form. An answer can raise another
     /// question, so planning is repeated until no further answer applies.
-    pub(super) fn propose(&self, replaced: Option<String>, values: &Values) -> Result<Proposal> {
-        let mut choices = Choices { instead_of: Vec::from_iter(replaced), ..Choices::default() };
+    pub(super) fn propose(&self, values: &Values) -> Result<Proposal> {
+        let mut choices = Choices { instead_of: Vec::from_iter(self.replaced.clone()), ..Choices::default() };
         let mut questions: Vec<Question> = Vec::new();
         loop {
             let mut skipped = Vec::new();
@@ -61,9 +66,29 @@ impl Import {
             }
 
             if choices == applied {
+                self.check_subject(&plan)?;
                 return Ok(Proposal { questions, ..self.describe(&plan, skipped) });
             }
         }
+    }
+
+    /// Refuses a plan that would install something, but ignore the license that the form is about.
+    fn check_subject(&self, plan: &Plan<'_>) -> Result<()> {
+        let find = |id: &Option<String>| self.installed.iter().find(|license| Some(&license.id) == id.as_ref());
+        if let Some(old) = find(&self.renewed)
+            && plan.changes().next().is_some()
+            && !plan.steps.iter().any(|step| step.original.can_renew(old))
+        {
+            return Err(super::not_a_renewal(old));
+        }
+
+        if let Some(old) = find(&self.replaced).filter(|old| plan.keeps(old)) {
+            let mut problem = Problem::bad_input(format!("{} would stay installed", name_and_id(old)));
+            "if the input still has it, remove it on the vendor's server first; to keep it, use Install or Renew"
+                .clone_into(&mut problem.error.hint);
+            return Err(problem);
+        }
+        Ok(())
     }
 
     fn describe(&self, plan: &Plan<'_>, mut skipped: Vec<Skipped>) -> Proposal {
@@ -115,7 +140,7 @@ impl Question {
     }
 
     fn apply(&self, choices: &mut Choices) {
-        choices.add |= self.chosen == Some(KEEP.value);
+        // "Keep both" sets no choice, because `Choices::add` would also hide the questions that other answers raise.
         choices.limit_accounts |= self.chosen == Some(ACCEPT.value);
         if self.chosen == Some(REPLACE.value) {
             choices.instead_of.extend(self.license.clone());

@@ -13,9 +13,11 @@ pub(super) mod upload;
 use hyper::StatusCode;
 pub(super) use proposal::Proposal;
 use quartermaster_core::signing::SignError;
-use quartermaster_presentation::issuing::{Obstacle, ObstacleKind};
+use quartermaster_presentation::issuing::{Obstacle, ObstacleKind, name_and_id};
+use quartermaster_types::api::License;
 
 use super::Values;
+use super::acceptance::RENEW_ACTION;
 use super::action::Action;
 use crate::api::{Problem, Result};
 use crate::screens::licenses;
@@ -38,9 +40,10 @@ pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values)
     } else if action.takes_licenses() {
         let Some(inputs) = upload::read(visit, values).await? else { return Ok(None) };
         let installed = licenses::installed(visit).await?;
-        let replaced = (action.id == "replace-license").then(|| visit.param("name").to_owned());
+        let named = |id| (action.id == id).then(|| visit.param("name").to_owned());
+        let (renewed, replaced) = (named(RENEW_ACTION), named("replace-license"));
         let answers = values.clone();
-        blocking(move || copies::Import { inputs, installed, now, rules }.propose(replaced, &answers)).await?
+        blocking(move || copies::Import { inputs, installed, now, rules, renewed, replaced }.propose(&answers)).await?
     } else {
         return Ok(None);
     };
@@ -49,6 +52,13 @@ pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values)
         return Err(too_many());
     }
     Ok(Some(proposal))
+}
+
+/// Returns the error for an input of the form Renew that has nothing to do with its license.
+pub(super) fn not_a_renewal(old: &License) -> Problem {
+    let mut problem = Problem::bad_input(format!("no license in the input can renew {}", name_and_id(old)));
+    "to add it as another license, use Install".clone_into(&mut problem.error.hint);
+    problem
 }
 
 fn too_many() -> Problem {

@@ -14,7 +14,7 @@ use super::copies::Question;
 use super::{blocking, internal};
 use crate::api::{Call, Problem, Result, body};
 use crate::forms::action::{Action, fingerprint};
-use crate::forms::preview;
+use crate::forms::{acceptance, preview};
 use crate::screens::licenses;
 use crate::url::Url;
 use crate::view::{Block, Cell, Input, Notice, Section, Table, Tone, joined, sentence};
@@ -70,9 +70,8 @@ impl Proposal {
         self.questions.iter().map(Question::input).collect()
     }
 
-    /// Lets the API judge the changes as if their keys were trusted, and returns its response and its warnings. Fails
-    /// if it would refuse one of them. `url` may ask for more than the warnings.
-    pub(super) async fn judge(&self, visit: &Visit, url: Url) -> Result<(Response, Vec<String>)> {
+    /// Signs the changes with keys that are good for nothing else, so that the API can judge them.
+    pub(in crate::forms) async fn planned(&self) -> Result<LicenseWarningsQuery> {
         let changes = self.changes.clone();
         let query = blocking(move || {
             let mut keys = BTreeSet::new();
@@ -82,10 +81,15 @@ impl Proposal {
                 keys.insert(key.public().map_err(internal)?.to_pem());
                 licenses.push(unsigned.sign(key)?);
             }
-            Ok(json!(LicenseWarningsQuery { licenses, assumed_keys: Vec::from_iter(keys) }).to_string())
+            Ok(LicenseWarningsQuery { licenses, assumed_keys: Vec::from_iter(keys) })
         });
+        query.await
+    }
 
-        let call = Call::new(Method::POST, url.with("shows_replaced", true), query.await?);
+    /// Lets the API judge the changes as if their keys were trusted, and returns its response and its warnings. Fails
+    /// if it would refuse one of them. `url` may ask for more than the warnings.
+    pub(super) async fn judge(&self, visit: &Visit, url: Url) -> Result<(Response, Vec<String>)> {
+        let call = Call::new(Method::POST, url.with("shows_replaced", true), json!(self.planned().await?).to_string());
         let response = visit.api.write(&call).await?;
         let LicenseWarnings { warnings, refused, .. } = body(&response)?;
         if let Some(refusal) = refused.first() {
@@ -113,7 +117,11 @@ impl Proposal {
         }
         let (response, warnings) = self.judge(visit, url).await?;
         let effects = preview::effects(visit, action, &response).await;
-        Ok(preview::consequences(&warnings).into_iter().chain([list]).chain(effects).collect())
+        Ok(preview::consequences(&acceptance::without_command(action, warnings))
+            .into_iter()
+            .chain([list])
+            .chain(effects)
+            .collect())
     }
 
     fn notices(&self, visit: &Visit) -> Vec<Notice> {

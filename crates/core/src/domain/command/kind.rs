@@ -222,4 +222,8 @@ kinds! {
         "Changing a seat type's access rules and limits requires the `manage_seats` right.";
     CancelWaiting, "cancel_waiting", Audit,
         "Cancelling another user's waiting jobs requires the `manage_seats` right.";
+    AcceptExpiry, "accept_expiry", Audit,
+        "Accepting the expiry of a license requires the `install_licenses` right.";
+    WithdrawAcceptance, "withdraw_acceptance", Audit,
+        "Accepting the expiry of a license requires the `install_licenses` right.";
 }

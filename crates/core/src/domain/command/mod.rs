@@ -195,4 +195,10 @@ pub enum Command {
     },
     /// Stores or withdraws what an agent knows to be wrong with its slaves' usage.
     ReportNotices(ReportNotices),
+    /// Accepts that licenses expire, so that the drop causes no warning.
+    AcceptExpiry {
+        licenses: Vec<LicenseId>,
+        /// True to withdraw the acceptance instead.
+        undo: bool,
+    },
 }

@@ -44,6 +44,10 @@ impl RefusedRequest {
             Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
                 RefusedRequest::new(&hex(license), &[])
             }
+            Command::AcceptExpiry { licenses, .. } => {
+                let first = licenses.first().map(|license| hex(license)).unwrap_or_default();
+                RefusedRequest::new(&first, &[("licenses", Some(licenses.len() as u64))])
+            }
             Command::Mark => RefusedRequest::default(),
             Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
             Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),

@@ -12,7 +12,7 @@ use crate::domain::license::License;
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11};
+use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15};
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +98,10 @@ impl Command {
             Command::ReplaceLicense(request) => installation(Kind::ReplaceLicense, &request.license),
             Command::RemoveLicense { .. } => dated(Kind::RemoveLicense, LICENSES),
             Command::RevokeLicense { .. } => dated(Kind::RevokeLicense, LICENSES),
+            Command::AcceptExpiry { undo, .. } => {
+                let kind = if *undo { Kind::WithdrawAcceptance } else { Kind::AcceptExpiry };
+                dated(kind, LICENSES).since(RULES_15, "accepting an expiry")
+            }
             Command::GrantBuiltin { .. } => dated(Kind::GrantBuiltin, Needs::SystemOr(Right::InstallLicenses)),
             Command::StartGrant(_) => dated(Kind::StartGrant, LICENSES),
             Command::ActivateGroup { .. } => dated(Kind::ActivateGroup, POOLS),

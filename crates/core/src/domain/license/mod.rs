@@ -12,12 +12,16 @@
 //! group are used. A warning counts for a number of days, the stack's *window*. A slave or a pool with too many of
 //! them, by default 5 in 30 days, is in *violation*.
 
+pub mod acceptance;
+pub mod allowance;
 pub(super) mod builtin;
 pub mod entitlement;
+pub mod grants;
 pub mod in_force;
 pub mod issuer_key;
 pub(super) mod legacy;
 pub mod outlook;
+pub mod predecessor;
 pub mod program;
 pub(super) mod replacement;
 pub mod revocation;
@@ -496,6 +500,8 @@ pub(super) fn removed(state: &mut State, id: &LicenseId) {
     {
         Arc::make_mut(&mut state.licensing.removed_today).push(kept);
     }
+    state.licensing.acceptances.remove(id);
+    predecessor::removed(state, &license);
     account_license::removed(state, *id);
     refresh(state, &license);
 }
@@ -524,6 +530,7 @@ pub(super) fn started(state: &mut State, id: &LicenseId) {
 }
 
 pub(super) fn expired(state: &mut State, id: &LicenseId) {
+    acceptance::settle(state, id);
     let license = state.licensing.licenses.get_mut(id).expect("an expired license was installed before");
     Arc::make_mut(license).expired = true;
     let license = license.clone();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::acceptance::Acceptance;
 use super::issuer_key::TrustedKey;
 use super::stack::Stack;
 use super::{BuiltinGrant, Format, License, LicenseId};
@@ -43,6 +44,12 @@ pub struct Licensing {
     /// day.
     #[serde(skip)]
     pub removed_today: Arc<Vec<Arc<License>>>,
+    /// The accepted expiries of installed licenses.
+    #[serde(skip)]
+    pub acceptances: Map<LicenseId, Arc<Acceptance>>,
+    /// Expired licenses that have been removed, without their text. See [`super::predecessor`].
+    #[serde(skip)]
+    pub predecessors: Arc<Vec<Arc<License>>>,
     /// Features that a license has or that a violation switches off, in order, and whether the active group has them.
     /// Derived from stacks.
     #[serde(skip)]

@@ -29,6 +29,7 @@ use crate::domain::engine::replies::{KeyReply, Replies};
 use crate::domain::job::Job;
 use crate::domain::job::limits::SeatLimits;
 use crate::domain::job::state::Jobs;
+use crate::domain::license::acceptance::Acceptance;
 use crate::domain::license::{Format, License, LicenseId, stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::PoolUid;
@@ -160,6 +161,10 @@ enum Chunk {
     Sharing(Vec<sharing::Entry>),
     /// What is known about the reports of slaves with levels (since rules version 13).
     LevelReporters(Vec<(SlaveId, LevelReporter)>),
+    /// The accepted expiries (since rules version 15).
+    Acceptances(Vec<(LicenseId, Arc<Acceptance>)>),
+    /// Expired licenses that have been removed (since rules version 15).
+    Predecessors(Vec<Arc<License>>),
 }
 
 /// Seat data without the large collections.
@@ -220,6 +225,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
         .chain(notices)
         .chain(chunked(state.seats.sharing.entries(), |part| Chunk::Sharing(part.collect())))
         .chain(chunked(state.usage.level_reporters.clone().into_iter(), |part| Chunk::LevelReporters(part.collect())))
+        .chain(expiry_chunks(state))
         .chain(std::iter::once(Chunk::End))
 }
 
@@ -367,6 +373,12 @@ fn limit_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let bindings = chunked(state.accounts.sources.clone().into_iter(), |part| Chunk::UserSources(part.collect()));
     let owners = chunked(state.pools.owners.clone().into_iter(), |part| Chunk::PoolOwners(part.collect()));
     chunked(state.fair_use.entries(), |part| Chunk::FairUse(part.collect())).chain(bindings).chain(owners)
+}
+
+/// Returns the chunks for accepted expiries and removed licenses. There are none before rules version 15.
+fn expiry_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
+    let accepted = chunked(state.licensing.acceptances.clone().into_iter(), |part| Chunk::Acceptances(part.collect()));
+    accepted.chain(chunked(state.licensing.predecessors.iter(), |part| Chunk::Predecessors(part.cloned().collect())))
 }
 
 /// Returns true if an encoded chunk holds slaves or report ids. Only the chunk's variant tag is read.
@@ -518,6 +530,8 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Backups(backups) => state.backups = Arc::new(*backups),
         Chunk::Ancestors(ancestors) => Arc::make_mut(&mut state.ancestors).extend(ancestors),
         Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
+        Chunk::Acceptances(acceptances) => state.licensing.acceptances.extend(acceptances),
+        Chunk::Predecessors(licenses) => Arc::make_mut(&mut state.licensing.predecessors).extend(licenses),
         Chunk::LateQuotas(day, quotas) => _ = state.usage.late_quotas.insert(day, quotas),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),
         Chunk::PoolOwners(owners) => state.pools.owners.extend(owners),

@@ -77,6 +77,7 @@ pub(in crate::domain) enum StoredCommand {
     InstallInstead { license: Box<License>, replaced: Vec<LicenseId> },
     ReportLateUsage { reports: Vec<BacklogReport> },
     ReportNotices(ReportNotices),
+    AcceptExpiry { licenses: Vec<LicenseId>, undo: bool },
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -142,6 +143,7 @@ conversions! {
         Source(inner),
         AdjustUsage(inner),
         ReportNotices(inner),
+        AcceptExpiry { licenses, undo },
         ReportLateUsage { reports };
 
     [StoredCommand::CreatePool(PoolCreation { pool, stack, quota, members, description })]

@@ -96,6 +96,27 @@ pub(super) fn update_slave(state: &mut State, counted: &CountedReport<'_>, day: 
         level::reported(state, before.as_deref(), counted);
     }
     update_pool(state, report.slave, counted.pool, day, &change);
+    if !is_today && state.rules.places_slaves_by_late_reports() {
+        place_today(state, report.slave);
+    }
+}
+
+/// Records the pool that a slave is in today. One that only reports earlier days would otherwise stay in the pool of its
+/// first report. A backlog may request an outdated pool, so the slave's stored request counts.
+#[cold]
+fn place_today(state: &mut State, id: &str) {
+    let Some(slave) = state.slaves.get(id) else { return };
+    let pool = placement::pool_of(state, id, &slave.requested_pool).map(|pool| pool.uid);
+    let placement = Some(slave.placement);
+    if slave.pool == pool && !placement::is_outdated(state, placement, pool) {
+        return;
+    }
+
+    if let Some(slave) = state.slaves.get_mut(id) {
+        Arc::make_mut(slave).pool = pool;
+    }
+    let change = SlaveChange { placement, changed_pool: true, ..SlaveChange::default() };
+    update_pool(state, id, pool, state.calendar.today, &change);
 }
 
 impl Slave {
@@ -141,7 +162,7 @@ impl Slave {
             self.add_usage(counted, day, &mut change);
         }
 
-        // A late report describes an earlier day, so it only sets the current pool of a new slave.
+        // A late report describes an earlier day, so its pool is only the current one for a new slave.
         let is_new_slave = change.placement.is_none();
         if is_today || is_new_slave {
             change.changed_pool |= self.pool != counted.pool;

@@ -13,7 +13,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::MissingReason;
-use quartermaster_types::duration::DAY_MS;
 
 use super::statement::Period;
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
@@ -27,9 +26,8 @@ use crate::domain::time::{Day, Moment};
 use crate::domain::usage::is_silent;
 use crate::domain::usage::level::sends_only_levels;
 use crate::domain::usage::placement::expected_pool;
+use crate::projection::status::silence::MIN_SILENCE_MS;
 
-/// The shortest silence that is listed. An agent that runs from a daily timer is healthy, even on a day of 25 hours.
-const MIN_SILENCE_MS: u64 = 26 * 3_600_000;
 /// A slave that was already silent this many days before a period has probably been retired.
 const RETIRED_AFTER_DAYS: u32 = 31;
 /// The number of days before today whose missing data needs attention, because their bill may not have been sent yet.
@@ -110,22 +108,6 @@ pub fn silent_slaves(state: &State) -> Vec<&Slave> {
         state.slaves.values().map(AsRef::as_ref).filter(|slave| is_silent(state, slave)).collect();
     silent.sort_by_cached_key(|slave| Reverse(slave.last_report));
     silent
-}
-
-/// Returns the time of the newest report if all slaves that send volume, transient or not, have long stopped reporting.
-pub fn all_silent_since(state: &State) -> Option<Moment> {
-    // A report that appears to be in the future was received before cluster time was corrected.
-    let slaves =
-        || state.slaves.values().filter(|slave| slave.last_report <= state.now && !sends_only_levels(state, slave));
-    let allowed_ms = MIN_SILENCE_MS.max(state.settings.silent_after_ms);
-    if slaves().any(|slave| slave.last_report.plus_ms(allowed_ms) >= state.now) {
-        return None;
-    }
-
-    // A site whose reports all came within one day has only tried out metering.
-    let first = slaves().map(|slave| slave.first_report).min()?;
-    let newest = slaves().map(|slave| slave.last_report).max()?;
-    (newest.0.abs_diff(first.0) > DAY_MS).then_some(newest)
 }
 
 /// Returns the agents that have problems: first the failing ones, and then the newest silence.

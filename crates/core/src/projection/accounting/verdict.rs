@@ -17,14 +17,14 @@ use quartermaster_types::quantity::{at_least, counted, human};
 use super::demand::{PastDemand, StackDay};
 use super::missing_data::{self, Shortfall};
 use crate::domain::accounting::late_usage;
-use crate::domain::license::License;
+use crate::domain::license::allowance::Allowance;
+use crate::domain::license::{Format, License};
 use crate::domain::name::Name;
 use crate::domain::pool::Quota;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Source, SourceLicense};
 use crate::domain::time::Day;
-use crate::projection::license::allowance::Allowance;
 use crate::projection::license::expiry::{Coverage, Loss};
 
 /// Maximum number of pools that a reason names.
@@ -136,10 +136,27 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
         let reason = "No usage was reported, but a slave is silent, so the demand is unknown.";
         verdict = Verdict::new(Sufficiency::Unknown, reason.to_owned(), verdict.observed_days);
     }
+    if peak == 0 {
+        verdict = unless_copy(past, verdict, |license| license.meters().any(|meter| meter.stack == stack));
+    }
     for note in missing_data::possible_loss_notes(&shortfalls) {
         verdict.reason += &format!(" {note}");
     }
     verdict
+}
+
+/// Doubts the verdict on an amount without any use, if a license in a vendor's format grants it. A site may only serve a
+/// copy of that license, while the vendor's own server sees the use.
+fn unless_copy(past: &PastDemand<'_>, verdict: Verdict, grants: impl Fn(&License) -> bool) -> Verdict {
+    let mut licenses = past.state.licensing.licenses.values();
+    let is_copy =
+        licenses.any(|license| !matches!(license.format, Format::Native | Format::Builtin) && grants(license));
+    if !is_copy || verdict.result != Sufficiency::Enough {
+        return verdict;
+    }
+
+    let reason = "No use was reported to this cluster, but the vendor's own server may have some.";
+    Verdict::new(Sufficiency::Unknown, reason.to_owned(), verdict.observed_days)
 }
 
 /// Returns the missing data of a stack. A slave that was in no pool may belong to any stack.
@@ -235,7 +252,12 @@ pub fn of_seats(past: &PastDemand<'_>, seat_type: &Name, seats: u64, workers: u6
         findings.peak += &format!(", and {}", counted(peak_workers, "worker"));
     }
     findings.doubt = seat_doubt(past, seat_type, &unmet, last_full);
-    findings.verdict(past)
+
+    let verdict = findings.verdict(past);
+    if past.peaks(seat_type, |day| day.peak_held).iter().any(|peak| *peak > 0) {
+        return verdict;
+    }
+    unless_copy(past, verdict, |license| license.seat_grants().any(|grant| grant.seat_type == *seat_type))
 }
 
 /// Returns the strongest reason why the demand for seats may have been higher than the recorded peak.

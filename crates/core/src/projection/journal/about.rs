@@ -34,8 +34,8 @@ pub fn subject_name(record: &Record, state: &State) -> Option<String> {
     }
 }
 
-/// Returns the licenses that a record's events install, remove, start or end. A replacement begins with the new one,
-/// but a removal begins with the removed one, even if a built-in license takes its place.
+/// Returns the licenses that a record's events are about. A replacement begins with the new one, but a removal begins
+/// with the removed one, even if a built-in license takes its place.
 #[must_use]
 pub fn license_ids(record: &Record) -> Vec<LicenseId> {
     let Outcome::Done(events) = &record.outcome else { return Vec::new() };
@@ -48,7 +48,9 @@ pub fn license_ids(record: &Record) -> Vec<LicenseId> {
             Event::LicenseRemoved { license }
             | Event::LicenseStarted { license }
             | Event::LicenseExpired { license }
+            | Event::AcceptanceWithdrawn { license }
             | Event::LicenseRevoked { license, .. } => ids.push(*license),
+            Event::ExpiryAccepted { license, .. } if !ids.contains(license) => ids.push(*license),
             _other => {}
         }
     }

@@ -8,12 +8,12 @@ use std::fmt;
 
 use quartermaster_types::quantity::exact;
 
-use super::allowance::Allowance;
 use super::changes::{self, Change, Value};
 use super::expiry::{LOCKOUT, Loss};
 use super::licensed_use::{self, Grantors, LicensedUse, main_allowances, valid_licenses};
 use super::name::{display_name, name_and_id};
 use crate::domain::account::license::{self as accounts, locks_out};
+use crate::domain::license::allowance::Allowance;
 use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of};
 use crate::domain::license::validity::end_of;
 use crate::domain::license::{Format, License, LicenseStatus, RESET_FEATURE};

@@ -2,23 +2,29 @@
 //!
 //! For each [`Allowance`] that a license grants, the amount of all licenses just before its end is compared with the
 //! amount at its end. For example, licenses A and B grant 10 and 5 seats, so the expiry of A is a loss from 15 to 5. If
-//! a renewal of 10 seats starts when A ends, there is no loss. If it starts a week later, the loss is shown until then.
-//! The `overlap` module describes a renewal that starts early.
+//! a renewal of 10 seats starts when A ends, or up to a day earlier, there is no loss. If it starts a week later, the loss
+//! is shown until then.
+//!
+//! A renewal that starts a month early looks exactly like a further purchase, so the end of that overlap is a loss too.
+//! Every loss *warns* until somebody [accepts](acceptance) it.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
-use super::allowance::{Allowance, stated_levels};
-use super::overlap::{before_overlap, peak_use};
 use crate::domain::account::license::locks_out;
-use crate::domain::license::stack::POOLABLE_GROUP;
-use crate::domain::license::validity::{Grant, end_of, sum_at};
-use crate::domain::license::{License, RESET_FEATURE, Term};
+use crate::domain::license::License;
+use crate::domain::license::acceptance::{self, Acceptance};
+use crate::domain::license::allowance::Allowance;
+use crate::domain::license::grants::{Grants, granted, total};
+use crate::domain::license::predecessor::MAX_OVERLAP_MS;
+use crate::domain::license::validity::end_of;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
+/// A loss stops warning this long after the expiry, if some of its allowance is licensed.
+const RECENT_MS: u64 = 30 * DAY_MS;
 /// Maximum number of features that are listed per license.
 const MAX_FEATURES: usize = 5;
 
@@ -27,7 +33,8 @@ pub(in crate::projection) const LOCKOUT: &str = "all accounts except administrat
                                   API, which stops their jobs and reports";
 
 /// Returns true if accounts will be locked out when this license expires, or are now if it has expired.
-pub(in crate::projection) fn ends_in_lockout(state: &State, license: &License) -> bool {
+#[must_use]
+pub fn ends_in_lockout(state: &State, license: &License) -> bool {
     license.account_grant().is_some() && locks_out(state, license.ends(state).max(state.now))
 }
 
@@ -43,7 +50,8 @@ pub struct Loss<'a> {
 
 impl Loss<'_> {
     /// Describes the loss for a message.
-    pub(in crate::projection) fn text(self, is_past: bool) -> String {
+    #[must_use]
+    pub fn text(self, is_past: bool) -> String {
         let verb = match (self.allowance, is_past) {
             (Allowance::Feature(_), _) => {
                 return format!("{} {}", self.allowance, if is_past { "ended" } else { "ends" });
@@ -64,39 +72,31 @@ impl Loss<'_> {
 /// The grants of the installed licenses over time.
 pub struct Coverage<'a> {
     state: &'a State,
-    timelines: BTreeMap<Allowance<'a>, Timeline>,
-}
-
-/// The grants of one allowance.
-#[derive(Default)]
-struct Timeline {
-    grants: Vec<Grant>,
+    grants: Grants<'a>,
     /// The same grants with their signed start times, because a late import does not turn a purchase into a renewal.
-    signed: Vec<Grant>,
-    /// The results of [`peak_use`], which visits every pool or account.
-    peaks: RefCell<BTreeMap<Moment, Option<u64>>>,
-    /// Each grant's start time that is not in the future, with the sum of all grants at that time. The sum can only
-    /// increase at these times.
-    starts: OnceCell<Vec<(Moment, u64)>>,
+    signed: Grants<'a>,
+    /// The grants of expired licenses that have been removed.
+    predecessors: Grants<'a>,
+    /// For each allowance, the start times that are not in the future, with the licensed amount at each. The amount can
+    /// only increase at these times.
+    starts: RefCell<BTreeMap<Allowance<'a>, Vec<(Moment, u64)>>>,
 }
 
 impl<'a> Coverage<'a> {
     /// Collects the grants of all installed licenses.
     #[must_use]
     pub fn new(state: &'a State) -> Coverage<'a> {
-        let mut timelines: BTreeMap<_, Timeline> = BTreeMap::new();
-        for license in state.licensing.licenses.values() {
-            for (allowance, amount) in granted(state, license) {
-                let timeline = timelines.entry(allowance).or_default();
-                timeline.grants.push(license.grant(amount));
-                timeline.signed.push(Grant { starts: license.starts, ..license.grant(amount) });
-            }
+        Coverage {
+            state,
+            grants: Grants::installed(state),
+            signed: Grants::as_signed(state, state.licensing.licenses.values().map(AsRef::as_ref)),
+            predecessors: Grants::as_signed(state, state.licensing.predecessors.iter().map(AsRef::as_ref)),
+            starts: RefCell::default(),
         }
-        Coverage { state, timelines }
     }
 
-    /// Returns what is lost when a license expires. After the expiry, returns the losses that have not been made up
-    /// since.
+    /// Returns what is lost when a license expires, whether or not that was accepted. After the expiry, returns the
+    /// losses that have not been made up since.
     #[must_use]
     pub fn losses(&self, license: &'a License) -> Vec<Loss<'a>> {
         if license.expires == NEVER {
@@ -105,11 +105,11 @@ impl<'a> Coverage<'a> {
 
         let ends = end_of(license.expires);
         let losses = granted(self.state, license).into_keys().filter_map(|allowance| {
-            let before = self.amount_at(allowance, ends.minus_ms(1));
-            let after = self.amount_at(allowance, ends);
+            let before = self.grants.amount_at(allowance, ends.minus_ms(1));
+            let after = self.grants.amount_at(allowance, ends);
             // A drop is no longer a loss once a later license has restored the earlier amount.
             let remaining = if after < before { after.max(self.highest_since(allowance, ends)) } else { after };
-            let is_lost = remaining < before && !self.is_renewed_early(license, allowance, remaining);
+            let is_lost = remaining < before && remaining < self.before_overlap(license, allowance);
             is_lost.then_some(Loss { allowance, before, after })
         });
 
@@ -122,29 +122,39 @@ impl<'a> Coverage<'a> {
         losses
     }
 
+    /// Returns a license's [losses](Coverage::losses) if they warn. They do not if they were accepted, or are long past
+    /// while something else is licensed. A lockout always warns.
+    #[must_use]
+    pub fn warned_losses(&self, license: &'a License) -> Vec<Loss<'a>> {
+        let losses = self.losses(license);
+        let now = self.state.now;
+        let is_old = |loss: &Loss<'a>| {
+            license.expires.plus_ms(RECENT_MS) < now && self.grants.amount_at(loss.allowance, now) > 0
+        };
+
+        let is_settled = losses.iter().all(is_old) || self.acceptance(license).is_some();
+        if is_settled && !ends_in_lockout(self.state, license) { Vec::new() } else { losses }
+    }
+
+    /// Returns the acceptance of a license's expiry, if it holds.
+    #[must_use]
+    pub fn acceptance(&self, license: &'a License) -> Option<&'a Acceptance> {
+        acceptance::of(self.state, &self.grants, license)
+    }
+
     /// Returns the amount that is licensed right after a license has expired.
     #[must_use]
     pub fn after(&self, license: &License, allowance: Allowance<'a>) -> u64 {
-        self.amount_at(allowance, end_of(license.expires))
+        self.grants.amount_at(allowance, end_of(license.expires))
     }
 
-    /// Returns true if what remains after an expiry is as much as before any overlap, and enough for the recent use.
-    fn is_renewed_early(&self, license: &License, allowance: Allowance<'a>, remaining: u64) -> bool {
-        let Some(timeline) = self.timelines.get(&allowance) else { return false };
-
-        // Licenses that start within a day were bought together, even if one of them has a short term.
-        let first_day_ends = license.starts.plus_ms(DAY_MS).min(license.expires.minus_ms(1));
-        if remaining < self.total(allowance, &timeline.signed, before_overlap(first_day_ends, license.expires)) {
-            return false;
-        }
-
-        // Unknown use causes no warning, because a site that only serves copies of licenses never reports any.
-        let until = self.state.now.min(license.expires.minus_ms(1));
-        let mut peaks = timeline.peaks.borrow_mut();
-        peaks
-            .entry(until)
-            .or_insert_with(|| peak_use(self.state, allowance, until))
-            .is_none_or(|peak| peak <= remaining)
+    /// Returns the amount that was bought for the last time at which a license's renewal cannot have begun.
+    fn before_overlap(&self, license: &License, allowance: Allowance<'a>) -> u64 {
+        let ends = end_of(license.expires);
+        // A removed license that outlasted this one is missing from what remains, so it must not count here either.
+        let earlier = self.predecessors.of(allowance).iter().filter(|grant| end_of(grant.expires) <= ends);
+        let grants: Vec<_> = self.signed.of(allowance).iter().chain(earlier).copied().collect();
+        total(self.state, allowance, &grants, ends.minus_ms(MAX_OVERLAP_MS + 1).max(license.starts))
     }
 
     /// Returns the largest licensed amount at any start date between `since` and now.
@@ -152,75 +162,12 @@ impl<'a> Coverage<'a> {
         if since > self.state.now {
             return 0;
         }
-        let Some(timeline) = self.timelines.get(&allowance) else { return 0 };
 
-        let starts = timeline.starts.get_or_init(|| {
-            let begun = timeline.grants.iter().filter(|grant| grant.starts <= self.state.now);
-            begun.map(|grant| (grant.starts, self.amount_at(allowance, grant.starts))).collect()
+        let mut cache = self.starts.borrow_mut();
+        let starts = cache.entry(allowance).or_insert_with(|| {
+            let begun = self.grants.of(allowance).iter().filter(|grant| grant.starts <= self.state.now);
+            begun.map(|grant| (grant.starts, self.grants.amount_at(allowance, grant.starts))).collect()
         });
         starts.iter().filter(|(at, _)| *at >= since).map(|(_, sum)| *sum).max().unwrap_or(0)
     }
-
-    /// Returns the licensed amount at a time.
-    fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
-        self.timelines.get(&allowance).map_or(0, |timeline| self.total(allowance, &timeline.grants, at))
-    }
-
-    /// Combines the grants that are valid at a time. A feature is either 0 or 1. Quotas add up only if the license group
-    /// in use is `POOLABLE_GROUP`; in any other group, the largest license counts.
-    fn total(&self, allowance: Allowance<'a>, grants: &[Grant], at: Moment) -> u64 {
-        // Summing a single grant yields its amount if it is valid at that time, and 0 otherwise.
-        let mut amounts = grants.iter().map(|grant| sum_at(&[*grant], at));
-        match allowance {
-            Allowance::Feature(_) => amounts.any(|amount| amount > 0).into(),
-            Allowance::Quota(_) if self.state.licensing.active_group != POOLABLE_GROUP => amounts.max().unwrap_or(0),
-            _adds_up => sum_at(grants, at),
-        }
-    }
-}
-
-/// Returns the grants of a license while it is valid. A distrusted key grants nothing, and volume counts only in the
-/// active group.
-fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u64> {
-    if !license.is_trusted(state) {
-        return BTreeMap::new();
-    }
-
-    let mut amounts = BTreeMap::new();
-    let mut add = |allowance, amount: u64| {
-        // `RESET_FEATURE` only marks a license that clears warnings, so nothing is lost when it ends.
-        if amount > 0 && allowance != Allowance::Feature(RESET_FEATURE) {
-            amounts.entry(allowance).and_modify(|sum: &mut u64| *sum = sum.saturating_add(amount)).or_insert(amount);
-        }
-    };
-
-    for term in &license.terms {
-        match term {
-            Term::Meter(meter) if meter.group == state.licensing.active_group => {
-                add(Allowance::Quota(&meter.stack), meter.quota_bytes);
-                meter.features.iter().for_each(|name| add(Allowance::Feature(name), 1));
-            }
-            Term::Seats(seats) => {
-                add(Allowance::Seats(&seats.seat_type), seats.count);
-                add(Allowance::Workers(&seats.seat_type), seats.workers);
-            }
-            Term::Accounts(accounts) => {
-                add(Allowance::Accounts, accounts.seats);
-                let switches = accounts.features.iter().chain(&accounts.handlers);
-                switches.for_each(|(name, on)| add(Allowance::Feature(name), (*on).into()));
-            }
-            Term::Features(features) => features.iter().for_each(|name| add(Allowance::Feature(name), 1)),
-            Term::Meter(_)
-            | Term::Level(_)
-            | Term::SeatLimits(_)
-            | Term::Cluster(_)
-            | Term::Issue(_)
-            | Term::Program(_) => {}
-        }
-    }
-    for term in stated_levels(license) {
-        // `u64::MAX` stands for "unlimited".
-        add(Allowance::Level(&term.level), term.limit.unwrap_or(u64::MAX));
-    }
-    amounts
 }

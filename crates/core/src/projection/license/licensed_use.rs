@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::quantity::{of_accounts, of_level, used_of};
 
-use super::allowance::{Allowance, stated_levels};
 use crate::domain::account::license as accounts;
 use crate::domain::job::limits::audited;
+use crate::domain::license::allowance::{Allowance, stated_levels};
 use crate::domain::license::in_force::{feature_of, is_fallback, vendor_of};
 use crate::domain::license::{License, LicenseStatus, Term, format_name};
 use crate::domain::state::State;

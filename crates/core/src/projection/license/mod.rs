@@ -1,10 +1,8 @@
 //! What the installed licenses grant, how much of that is in use, and what an expiry or a change takes away.
 
-pub mod allowance;
 pub mod changes;
 pub mod consequences;
 pub mod expiry;
 pub mod licensed_use;
 pub mod name;
-pub(super) mod overlap;
 pub mod timeline;

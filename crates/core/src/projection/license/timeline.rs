@@ -73,7 +73,7 @@ impl<'a> Timeline<'a> {
 
             // An earlier handover is only of interest if something is lost in it.
             let losing =
-                related.iter().filter(|license| license.expires < until && !coverage.losses(license).is_empty());
+                related.iter().filter(|license| license.expires < until && !coverage.warned_losses(license).is_empty());
             let mut notable: BTreeSet<Moment> = losing.map(|license| end_of(license.expires)).collect();
             notable.extend(self.added.iter().map(|license| self.times(license)[0]));
             let mut handovers = self.handovers(&related, until);

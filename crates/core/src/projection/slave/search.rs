@@ -13,6 +13,7 @@ use crate::domain::name::Name;
 use crate::domain::pool::Pool;
 use crate::domain::slave::{Slave, pattern};
 use crate::domain::state::State;
+use crate::domain::time::Moment;
 use crate::domain::usage::{self, placement};
 use crate::projection::select::{Search, smallest};
 use crate::projection::slave::{self, SlaveStatus, SlaveView};
@@ -24,6 +25,8 @@ pub struct SlaveFilter {
     pub pool: Option<Name>,
     /// Matches slaves with this status.
     pub status: Option<Name>,
+    /// Matches slaves whose last report is older than this.
+    pub reported_before: Option<Moment>,
     /// Matches slaves whose GUID or label contains this text.
     pub search: Search,
     /// Matches slaves whose GUID or label is one of these. An empty list matches all.
@@ -121,7 +124,10 @@ impl SlaveFilter {
         };
 
         let matching = candidates.filter(move |slave| {
-            self.matches_search(slave) && self.matches_names(slave) && self.is_within(state, slave)
+            self.reported_before.is_none_or(|time| slave.last_report < time)
+                && self.matches_search(slave)
+                && self.matches_names(slave)
+                && self.is_within(state, slave)
         });
         match &self.status {
             Some(status) => with_status(state, status, matching),

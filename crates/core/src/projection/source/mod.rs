@@ -12,13 +12,17 @@ use quartermaster_types::duration::DAY_MS;
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
-use crate::projection::license::overlap::{PEAK_DAYS, before_overlap};
 use crate::projection::status::messages::EXPIRY_DAYS;
 
 /// Time for which a reading is current. Agents read every minute, but skip four minutes around a source's midnight.
 pub const CURRENT_MS: u64 = 10 * 60_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
 pub const RENEWAL_MS: u64 = DAY_MS;
+/// A license that starts within this time before another one expires is taken to be its renewal. A contract can have
+/// thousands of features, so nobody could accept each drop, as is done for installed licenses.
+const EARLY_RENEWAL_MS: u64 = 90 * DAY_MS;
+/// Number of days whose usage must fit into an early renewal.
+const PEAK_DAYS: usize = 7;
 /// The percentage of its limit at which a meter is nearly full.
 pub const NEARLY_FULL: u128 = 90;
 
@@ -165,7 +169,8 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
         }
 
         // The limit drops. Check whether it only returns to what it was before an early renewal began.
-        let is_renewed = remaining >= timeline.limit_at(before_overlap(license.starts, license.expires))
+        let before_overlap = license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts);
+        let is_renewed = remaining >= timeline.limit_at(before_overlap)
             && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)));
         !is_renewed
     })
@@ -174,7 +179,7 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
 /// Returns a meter's highest value on the last days with a reading.
 fn recent_peak(source: &Source, meter: &Name) -> u64 {
     let days = source.series.get(meter).into_iter().flat_map(|series| series.days.iter().rev());
-    days.take(PEAK_DAYS as usize).map(|day| day.used).max().unwrap_or(0)
+    days.take(PEAK_DAYS).map(|day| day.used).max().unwrap_or(0)
 }
 
 /// The combined limit of one meter's licenses over time.

@@ -30,6 +30,8 @@ pub const MAX_ITEMS_PER_KIND: usize = 20;
 /// Number of days ahead for which warnings and seats are projected.
 const HORIZON_DAYS: u32 = 90;
 const WEEK: u32 = 7;
+/// The share of a quota from which it is nearly used up.
+const NEAR_PERCENT: u128 = 90;
 
 /// Something that is forecast to run out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,9 +120,18 @@ pub struct Quota {
     pub used_bytes: u64,
     /// The rate of use.
     pub bytes_per_hour: u64,
+    /// True if an agent reports that the pool's gate is about to close.
+    pub is_gate_near: bool,
 }
 
 impl Quota {
+    /// Returns true if little of the quota is left. Before that, the rate proves nothing, because one nightly batch makes
+    /// it look as if the quota would run out.
+    #[must_use]
+    pub fn is_near(self) -> bool {
+        self.is_gate_near || u128::from(self.used_bytes) * 100 >= u128::from(self.quota_bytes) * NEAR_PERCENT
+    }
+
     /// Returns when the quota will be used up, if that happens later today.
     fn runs_out(self, state: &State) -> Option<Moment> {
         let left = self.quota_bytes.checked_sub(self.used_bytes)?;
@@ -157,15 +168,16 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
     let pools = state.pools.by_name.values().filter_map(|pool| {
         let (stack, stack_quota) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
+        let gate = state_of(state, pool);
         let bytes_per_hour = match usage.pool_hours.recent(pool, state) {
             // A closed gate means that agents have stopped the pool's logs, so its usage no longer grows.
-            _ if state_of(state, pool) == GateState::Closed => 0,
+            _ if gate == GateState::Closed => 0,
             Some((bytes, since)) => pace(bytes, since, state),
             // Without hourly data, the pool gets its share of the stack's rate.
             None => scaled(stack_quota.bytes_per_hour, used_bytes, stack_quota.used_bytes).unwrap_or_default(),
         };
         let quota_bytes = pool::effective_quota(state, pool, &fixed_quota_sums);
-        Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour }))
+        Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour, is_gate_near: gate == GateState::Near }))
     });
     let pools: Vec<_> = pools.collect();
 
@@ -205,7 +217,7 @@ fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a 
         let recent_bytes = recent.iter().map(|(_, volume)| volume.stacks.get(&stack.id).copied().unwrap_or_default());
         let recent_bytes = recent_bytes.reduce(u64::saturating_add).unwrap_or(used_bytes);
         let bytes_per_hour = pace(recent_bytes, since, state);
-        (&stack.id, (stack, Quota { quota_bytes: stack.quota_bytes, used_bytes, bytes_per_hour }))
+        (&stack.id, (stack, Quota { quota_bytes: stack.quota_bytes, used_bytes, bytes_per_hour, is_gate_near: false }))
     });
     quotas.collect()
 }
@@ -223,23 +235,31 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
         return None;
     }
 
-    let is_over_today = quota.used_bytes > quota.quota_bytes || quota.runs_out(state).is_some();
-    let trend = if is_over_today && was_over_yesterday(state, pool) {
+    // A day that the pool's present quota would have served is not expected to repeat.
+    let would_exceed = |day: Day| {
+        let usage = state.usage.days.get(&day).and_then(|totals| totals.pools.get(&pool.uid));
+        usage.is_none_or(|usage| usage.used_bytes > quota.quota_bytes)
+    };
+
+    let is_over_today = quota.used_bytes > quota.quota_bytes || (quota.is_near() && quota.runs_out(state).is_some());
+    let trend = if is_over_today && was_over_yesterday(state, pool) && would_exceed(today.back(1)) {
         // Assume a warning on every day from today on. Days up to and including `stack.reset`, the day on which the
         // stack's warnings were last cleared, do not count.
         let further_days = (today.0..=today.0 + HORIZON_DAYS).map(Day);
         over.extend(further_days.filter(|day| Some(*day) > stack.reset));
         Trend::Daily
     } else {
+        let mut last_week = over.clone();
+        last_week.retain(|day| *day > today.back(WEEK) && would_exceed(*day));
         if is_over_today {
             over.push(today);
+            last_week.push(today);
         }
-        let days_over = over.iter().filter(|day| **day > today.back(WEEK)).count();
         // Without any warning, one day over the quota is not a trend.
         if count > 0 {
-            repeat_weekly(&mut over, days_over, Day(today.0 + HORIZON_DAYS));
+            over.extend(repeat_weekly(&last_week, Day(today.0 + HORIZON_DAYS)));
         }
-        Trend::Weekly { days_over }
+        Trend::Weekly { days_over: last_week.len() }
     };
 
     let last_day = first_violation(stack, &over, today)?;
@@ -254,13 +274,12 @@ fn was_over_yesterday(state: &State, pool: &Pool) -> bool {
     history.is_some_and(|history| history.over_days.binary_search(&state.calendar.today.back(1)).is_ok())
 }
 
-/// Repeats the last `days_per_week` of these days every week, up to `horizon`.
-fn repeat_weekly(days: &mut Vec<Day>, days_per_week: usize, horizon: Day) {
-    while let Some(next) = days.get(days.len() - days_per_week).map(|day| Day(day.0 + WEEK))
-        && next <= horizon
-    {
-        days.push(next);
-    }
+/// Returns the same weekdays in each of the following weeks, up to `horizon`.
+fn repeat_weekly(days: &[Day], horizon: Day) -> impl Iterator<Item = Day> {
+    let weeks = 1..=HORIZON_DAYS.div_ceil(WEEK) + 1;
+    weeks
+        .flat_map(move |week| days.iter().map(move |day| Day(day.0 + week * WEEK)))
+        .take_while(move |day| *day <= horizon)
 }
 
 /// Returns the first of the days over quota, from today on, at whose end the stack's window holds too many of them.
@@ -327,6 +346,6 @@ fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
     let coverage = Coverage::new(state);
     let unexpired =
         state.licensing.licenses.values().filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
-    let ending = unexpired.filter(move |license| !coverage.losses(license).is_empty());
+    let ending = unexpired.filter(move |license| !coverage.warned_losses(license).is_empty());
     ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(license) })
 }

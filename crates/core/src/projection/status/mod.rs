@@ -4,3 +4,5 @@
 
 pub mod forecast;
 pub mod messages;
+pub mod overage;
+pub mod silence;

@@ -49,7 +49,7 @@ fn token_item(state: &State, token: &Token) -> AttentionItem {
     let Token { id, user, label, .. } = token;
     let label = if label.is_empty() { String::new() } else { format!(" ({label})") };
     let time_left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
-    let text = format!("token {id}{label} of {user} is in use and expires in {time_left}");
+    let text = format!("token {id}{label} of {user} is in use and expires in {time_left} ({})", token.expires);
     item(Severity::Warn, Topic::Token, KIND, text)
         .next("switch its clients to a new token, then revoke this one", &format!("token revoke {id}"))
         .about(&id.to_string())

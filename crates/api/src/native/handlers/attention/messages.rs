@@ -9,13 +9,16 @@ use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::warning::{self, PoolWarnings};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::pool;
+use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category};
+use quartermaster_core::projection::license::expiry::ends_in_lockout;
+use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category, old_expiries};
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
-use quartermaster_presentation::health::{Advice as _, item, option, with_name};
+use quartermaster_presentation::health::{ACCEPT_EXPIRY, Advice as _, item, option, with_name};
+use quartermaster_presentation::issuing::short_id;
 
-use super::{Scope, shortlist};
+use super::{Scope, overages, shortlist};
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// A pool that has used this many times its quota is urgent, because it takes the volume of other pools. A smaller
@@ -35,16 +38,56 @@ pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
         ..of_message(state, message, || warnings[&message.pool])
     };
 
+    // Some items have no message, and follow those that do.
+    let mut others = BTreeMap::from([
+        (Category::StackOverQuota, overages::of_stacks(state, scope)),
+        (Category::PoolOverQuota, overages::of_pools(state, scope)),
+        (Category::LicenseExpired, old_expiry_notes(state, scope)),
+    ]);
+
     let limit = scope.per_kind;
     let mut items = Vec::new();
     // Fetch one message more than is listed, because the summary of the rest takes its severity from that one.
     for Shortlist { messages, total } in by_category(state, &categories, limit + 1, &|name| scope.includes(name)) {
-        items.extend(messages.iter().take(limit).map(to_item));
-        if let Some(worst_omitted) = messages.get(limit) {
-            items.push(summary(worst_omitted.category, &to_item(worst_omitted), total - limit));
-        }
+        let category = messages[0].category;
+        let worst = messages.iter().map(to_item).collect();
+        items.extend(shortened(category, worst, total, others.remove(&category).unwrap_or_default(), limit));
+    }
+    for (category, others) in others {
+        items.extend(shortened(category, Vec::new(), 0, others, limit));
     }
     items
+}
+
+/// Returns up to `limit` items of a category, and a summary of the rest. `worst` has the items for the first of its
+/// `total` messages.
+fn shortened(
+    category: Category,
+    mut worst: Vec<AttentionItem>,
+    total: usize,
+    others: Vec<AttentionItem>,
+    limit: usize,
+) -> Vec<AttentionItem> {
+    let count = total + others.len();
+    worst.extend(others);
+    let Some(worst_omitted) = worst.get(limit) else { return worst };
+
+    let rest = summary(category, worst_omitted, count - limit);
+    worst.truncate(limit);
+    worst.push(if count == total {
+        let kind = category.name();
+        rest.next("list all of them", &format!("message list --category {kind}")).offer(Remedy::ListMessages, kind)
+    } else {
+        rest.next("list all of them", "status --all")
+    });
+    worst
+}
+
+/// Returns notes for the expiries that no longer warn, although nobody has accepted them.
+fn old_expiry_notes(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+    let items = old_expiries(state).into_iter().map(|message| of_message(state, &message, PoolWarnings::default));
+    let notes = items.map(|item| AttentionItem { severity: Severity::Info, ..item });
+    notes.filter(|note| scope.includes_item(note)).collect()
 }
 
 fn warnings_by_pool(state: &State) -> BTreeMap<&Name, PoolWarnings> {
@@ -116,7 +159,14 @@ fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> 
     };
     let (remedy, target) = remedy_of(message.category, name);
     let attention = item(severity, topic, message.category.name(), &message.plain);
-    attention.next(step, &command).about(name).offer(remedy, target)
+    let attention = attention.next(step, &command).about(name).offer(remedy, target);
+
+    let license = message.license.and_then(|id| state.licensing.licenses.get(&id));
+    if state.rules.accepts_expiries() && license.is_some_and(|license| !ends_in_lockout(state, license)) {
+        let next_step = format!("install a renewal; if the drop is intended, run `{ACCEPT_EXPIRY} {}`", short_id(name));
+        return AttentionItem { next_step, can_accept: true, ..attention };
+    }
+    attention
 }
 
 /// Returns the command that installs the renewal of a message's license. A license in a vendor's format that is signed
@@ -159,9 +209,8 @@ const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
     }
 }
 
-/// Summarizes `count` messages that are not listed, of which `worst` is the most severe.
+/// Summarizes `count` problems that are not listed, of which `worst` is the most severe.
 fn summary(category: Category, worst: &AttentionItem, count: usize) -> AttentionItem {
-    let kind = category.name();
     let plural = match category {
         Category::LicenseExpired => "expired licenses",
         Category::PoolViolatedSlaveCount => "pools with slaves in violation",
@@ -174,6 +223,4 @@ fn summary(category: Category, worst: &AttentionItem, count: usize) -> Attention
         Category::OrphanSlave => "slaves without a pool",
     };
     shortlist::summary(worst, plural, count)
-        .next("list all of them", &format!("message list --category {kind}"))
-        .offer(Remedy::ListMessages, kind)
 }

@@ -6,8 +6,10 @@
 mod backups;
 mod messages;
 mod outlook;
+mod overages;
 mod scope;
 mod shortlist;
+mod silence;
 mod unused_quota;
 
 use quartermaster_core::domain::account::license::notices;
@@ -16,13 +18,10 @@ use quartermaster_core::domain::license::{Format, LicenseStatus};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
 use quartermaster_presentation::health::{Advice as _, item, option};
 use quartermaster_system::zone::Zone;
-use quartermaster_types::duration;
-use quartermaster_types::quantity::counted;
 
 pub(in crate::native) use self::scope::Scope;
 use super::account::token_attention;
@@ -35,9 +34,6 @@ use super::{Call, Result, cluster};
 use crate::native::as_of;
 use crate::native::schema::{Attention, AttentionItem, Remedy, Severity, Topic};
 use crate::response::Response;
-
-/// How long a silent slave stays listed. After that it has probably been retired.
-const SILENT_MS: u64 = 3 * 86_400_000;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
@@ -69,8 +65,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         outlook::add(&mut items, state, usage, scope);
-        items.extend(all_slaves_silent(state));
-        items.extend(silent_slaves(state, scope));
+        items.extend(silence::stopped_metering(state, scope));
+        items.extend(silence::silent_slaves(state, scope));
         items.extend(missing_data::attention(state, scope));
         items.extend(agent::attention(state, scope));
         items.extend(agent::outdated(state));
@@ -163,30 +159,4 @@ fn limited_accounts(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
         );
     }
     items
-}
-
-/// Returns a warning if metering has stopped altogether, which also prevents all warnings about quotas.
-fn all_slaves_silent(state: &State) -> Option<AttentionItem> {
-    let since = projection::accounting::missing_data::all_silent_since(state)?;
-    let text = format!("no slave has reported usage for {}", duration::rough(state.now.seconds() - since.seconds()));
-    let step = "check the slaves' network and credentials; if all of them are retired, remove them with `slave forget`";
-    Some(item(Severity::Warn, Topic::Slave, "all_slaves_silent", text).next(step, "slave list"))
-}
-
-fn silent_slaves(state: &State, scope: &Scope<'_>) -> Option<AttentionItem> {
-    let mut silent = projection::accounting::missing_data::silent_slaves(state);
-    silent.retain(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now && scope.includes(&slave.id));
-
-    let (text, name) = match silent[..] {
-        [] => return None,
-        [only] => (format!("slave {} has stopped reporting", only.label), &*only.id),
-        _ => {
-            let newest: Vec<&str> = silent.iter().take(scope.per_kind).map(|slave| slave.label.as_str()).collect();
-            let slaves = counted(silent.len() as u64, "slave");
-            (format!("{slaves} have stopped reporting, most recently {}", newest.join(", ")), "")
-        }
-    };
-    let step = "check the agents; unreported usage is not counted";
-    let note = item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent");
-    Some(if name.is_empty() && !scope.is_overview { note.summarizes(silent.len()) } else { note.about(name) })
 }

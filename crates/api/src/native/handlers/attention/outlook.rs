@@ -17,13 +17,15 @@ use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Adds the items of the forecast and of bound seat types. Expiring licenses already have messages.
 pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHistory, scope: &Scope<'_>) {
-    let [stacks, pools, mut violations, seats, _licenses] = by_kind(state, usage).map(|mut predictions| {
+    let [mut stacks, mut pools, mut violations, seats, _licenses] = by_kind(state, usage).map(|mut predictions| {
         predictions.retain(|prediction| scope.includes(prediction.name));
         predictions
     });
     let to_item = |prediction: &Item<'_>| of_forecast(state, prediction);
 
-    violations.sort_by_key(|violation| !is_near(state, violation));
+    for predictions in [&mut stacks, &mut pools, &mut violations] {
+        predictions.sort_by_key(|prediction| !is_near(state, prediction));
+    }
     let violations = shortlist::of_one_kind(&violations, scope, to_item);
 
     // The item about a pool's coming violation includes its warning count, so the separate item with that count is
@@ -49,10 +51,15 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     items.extend(shortlist::of_each_kind(seats, scope));
 }
 
-/// Returns true if a coming violation is urgent, or only one warning away.
-fn is_near(state: &State, violation: &Item<'_>) -> bool {
-    violation.at <= state.now.plus_ms(URGENT_DAYS * DAY_MS)
-        || matches!(violation.basis, Basis::Warnings { count, limit, .. } if count + 1 >= limit as usize)
+/// Returns true if little is left of a quota, or if a coming violation is urgent or only one warning away.
+fn is_near(state: &State, prediction: &Item<'_>) -> bool {
+    match prediction.basis {
+        Basis::Stack(quota) | Basis::Pool(quota) => quota.is_near(),
+        Basis::Warnings { count, limit, .. } => {
+            prediction.at <= state.now.plus_ms(URGENT_DAYS * DAY_MS) || count + 1 >= limit as usize
+        }
+        Basis::NoSeats { .. } | Basis::Seats { .. } | Basis::License(_) => false,
+    }
 }
 
 fn waiting_jobs(state: &State, item: &AttentionItem) -> u64 {
@@ -66,21 +73,19 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
     let new_item = |severity, topic, kind| item(severity, topic, kind, text.trim_end_matches('.')).about(name);
     let top_consumers = format!("usage history --top {}", option("--pool", name));
     let sessions = format!("seat sessions {}", option("--type", name));
+    let level = if is_near(state, prediction) { Severity::Warn } else { Severity::Info };
 
     match prediction.basis {
-        Basis::Stack(_) => new_item(Severity::Warn, Topic::Stack, "stack_runs_out")
+        Basis::Stack(_) => new_item(level, Topic::Stack, "stack_runs_out")
             .next("see which pool uses the most", "usage history --top")
             .offer(Remedy::InstallLicense, ""),
-        Basis::Pool(_) => new_item(Severity::Warn, Topic::Pool, "pool_runs_out")
+        Basis::Pool(_) => new_item(level, Topic::Pool, "pool_runs_out")
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name),
-        Basis::Warnings { .. } => {
-            let severity = if is_near(state, prediction) { Severity::Warn } else { Severity::Info };
-            new_item(severity, Topic::Pool, "violation_ahead")
-                .next(CHECK_POOL, &top_consumers)
-                .offer(Remedy::RaiseQuota, name)
-                .due(prediction.at.into())
-        }
+        Basis::Warnings { .. } => new_item(level, Topic::Pool, "violation_ahead")
+            .next(CHECK_POOL, &top_consumers)
+            .offer(Remedy::RaiseQuota, name)
+            .due(prediction.at.into()),
         Basis::NoSeats { waiting, idle, .. } => {
             let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
             let item = new_item(severity, Topic::Seats, "no_seat_free");

@@ -5,6 +5,7 @@
 use quartermaster_presentation::health::{Advice as _, item};
 
 use super::Scope;
+use super::silence::ALL_SILENT;
 use crate::native::schema::{AttentionItem, Topic};
 
 /// Shortens each kind in a list whose items come worst first.
@@ -29,6 +30,9 @@ pub(super) fn of_one_kind<T>(
         Topic::Pool if worst_omitted.kind == "violation_ahead" => {
             rest.next("list the pools by their warnings", "pool list --sort warnings")
         }
+        Topic::Pool if worst_omitted.kind == ALL_SILENT => {
+            rest.next("list the silent slaves", "slave list --state silent")
+        }
         Topic::Pool => rest.next("list the fullest pools", "pool list --sort fullest"),
         Topic::Stack => rest.next("list the stacks", "stack list"),
         Topic::Seats => rest.next("list the seat types", "seat list"),
@@ -48,6 +52,7 @@ fn plural(kind: &str) -> &'static str {
         "stack_runs_out" => "stacks that will use up their quota today",
         "pool_runs_out" => "pools that will use up their quota today",
         "violation_ahead" => "pools that are heading for a violation",
+        ALL_SILENT => "pools whose slaves have stopped reporting",
         "no_seat_free" => "seat types without an available seat",
         "seats_run_out" => "seat types that will run out",
         "seats_paused" => "seat types that grant no seats",

@@ -1,11 +1,13 @@
 //! Handlers for issuer keys, licenses, groups and stacks.
 
+pub(in crate::native) mod acceptance;
 pub(in crate::native) mod warnings;
 
 use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::license::in_force::is_fallback;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId};
@@ -14,7 +16,6 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::levels;
-use quartermaster_core::projection::license::allowance::Allowance;
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::expiry::Coverage;
 use quartermaster_core::projection::license::licensed_use::{self, Grantors};
@@ -53,7 +54,13 @@ pub(in crate::native) async fn distrust_key(call: &mut Call) -> Result {
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    Ok(Response::ok(&license(find(state, call.path_param(0))?, state)))
+    let stored = find(state, call.path_param(0))?;
+    let mut shown = license(stored, state);
+    // Whether an acceptance holds depends on all other licenses.
+    if state.licensing.acceptances.contains_key(&stored.id) {
+        shown.acceptance = Coverage::new(state).acceptance(stored).map(convert::acceptance);
+    }
+    Ok(Response::ok(&shown))
 }
 
 pub(in crate::native) async fn remove(call: &mut Call) -> Result {

@@ -6,21 +6,29 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::acceptance::MAX_ACCEPTED;
 use quartermaster_core::domain::license::in_force::product_of;
-use quartermaster_core::domain::license::{LicenseId, outlook};
+use quartermaster_core::domain::license::{License, LicenseId, outlook};
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
+use quartermaster_core::projection::license::expiry::{Coverage, Loss};
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::license::timeline::{Baseline, Comparison, distant_expiry};
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
+use quartermaster_presentation::health::ACCEPT_EXPIRY;
+use quartermaster_presentation::issuing::short_id;
 use quartermaster_system::zone::Zone;
+use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 
 use super::{Result, bad_body, parse_ids, parse_key};
 use crate::Call;
 use crate::error::ApiError;
+use crate::native::handlers::accounting::renewal::licenses::with_recent_use;
 use crate::native::{errors, schema};
 use crate::response::Response;
 use crate::submit::{Preview, decide, latest_view};
@@ -33,6 +41,8 @@ const MAX_WARNING_BYTES: usize = 1_500;
 const MAX_PLANNED_LICENSES: usize = 100;
 /// Maximum number of keys that are assumed to be trusted. A client needs one for each algorithm.
 const MAX_ASSUMED_KEYS: usize = 10;
+/// A license that runs for longer than this after a new one was installed is not mentioned as the one that it may renew.
+const MAX_HINTED_OVERLAP_MS: u64 = 183 * DAY_MS;
 
 /// The consequences that begin at one time, each with its warning.
 type Period<'a> = Vec<(Consequence<'a>, String)>;
@@ -96,7 +106,12 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
     // A dry run derives its changes and its replay from the stored preview.
     let preview = call.head.preview.get_or_init(|| Box::new(Preview { before, after, starts, changes_licenses: true }));
     let warnings = warnings(call, preview, &named, licenses.len());
-    Ok(Response::ok(&schema::LicenseWarnings { added, warnings, refused }))
+
+    let state = &preview.after.state;
+    let renewed = call.head.param("renews").and_then(from_hex).and_then(|id| state.licensing.licenses.get(&id));
+    let renewed = renewed.filter(|license| license.expires != NEVER && call.caller().may(Right::View));
+    let renewed = renewed.and_then(|license| with_recent_use(state, &[license]).pop());
+    Ok(Response::ok(&schema::LicenseWarnings { added, warnings, refused, renewed }))
 }
 
 /// Returns the warnings that the caller may see. The request removes the `named` licenses explicitly, and stands for
@@ -118,7 +133,42 @@ fn warnings(call: &Call, preview: &Preview, named: &[LicenseId], writes: usize) 
     if is_incomplete {
         texts.push("this change affects limits or pools; the details need the `view` permission".to_owned());
     }
+    texts.extend(early_renewal_hint(&preview.before.state, &preview.after.state));
     texts
+}
+
+/// Returns the command that accepts the next expiry for which the new licenses may be a full but early renewal. That
+/// expiry still warns, because they may just as well be a further purchase.
+fn early_renewal_hint(before: &State, after: &State) -> Option<String> {
+    if !after.rules.accepts_expiries() {
+        return None;
+    }
+
+    let [old, new] = [before, after].map(Coverage::new);
+    let is_renewed = |license| {
+        let earlier = old.losses(license);
+        let losses = new.warned_losses(license);
+        let is_made_up =
+            |loss: &Loss<'_>| earlier.iter().any(|was| was.allowance == loss.allowance && was.before <= loss.after);
+        !losses.is_empty() && losses.iter().all(is_made_up)
+    };
+
+    let soon = after.now..after.now.plus_ms(MAX_HINTED_OVERLAP_MS);
+    let kept = after.licensing.licenses.values().filter(|license| before.licensing.licenses.contains_key(&license.id));
+    let due = kept.map(Arc::as_ref).filter(|license| soon.contains(&license.expires));
+    let mut renewed: Vec<&License> = due.filter(|license| is_renewed(*license)).collect();
+    renewed.sort_by_key(|license| license.expires);
+
+    let first = *renewed.first()?;
+    let together = renewed.iter().take_while(|license| license.expires == first.expires).take(MAX_ACCEPTED as usize);
+    let ids: Vec<String> = together.map(|license| short_id(&hex(&license.id)).to_owned()).collect();
+    Some(format!(
+        "license {} counts in addition until {}, and the drop at that time causes a warning; if this is its renewal, run \
+         `{ACCEPT_EXPIRY} {}`",
+        name_and_id(first),
+        Zone::named(&after.settings.zone).format(first.expires.into(), "%F %R"),
+        ids.join(" ")
+    ))
 }
 
 /// Returns the immediate consequences, and then the later ones. Each appears once, with the time for which it holds.

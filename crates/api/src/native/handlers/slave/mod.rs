@@ -91,7 +91,9 @@ pub(in crate::native) fn list(call: &Call) -> Result {
     if let Some(pool) = &pool {
         owned::check(call, pool)?;
     }
-    let filter = SlaveFilter { pool, status: param("state"), search: list::search(call), names, within };
+    let reported_before = call.head.number("silent_for_ms")?.map(|ms| state.now.minus_ms(ms));
+    let filter =
+        SlaveFilter { pool, status: param("state"), reported_before, search: list::search(call), names, within };
 
     if let Some(sort) = call.head.param("sort").filter(|sort| !sort.is_empty()) {
         let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
@@ -109,7 +111,7 @@ pub(in crate::native) fn list(call: &Call) -> Result {
 
     let is_unfiltered =
         filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
-    let total = (is_unfiltered && filter.within.is_none()).then(|| state.slaves.len());
+    let total = (is_unfiltered && filter.within.is_none() && reported_before.is_none()).then(|| state.slaves.len());
     list::response(call, total, move |view, after, limit| {
         Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
     })

@@ -80,9 +80,9 @@ fn span(from: Moment, to: Moment) -> String {
 fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> RankedItem {
     let span = span(now, license.expires);
     let (severity, kind, text) = if license.expires <= now {
-        (Severity::Error, "source_license_expired", format!("license {label} expired {span} ago"))
+        (Severity::Error, "source_license_expired", format!("license {label} expired {span} ago ({})", license.expires))
     } else {
-        (Severity::Warn, "source_license_expiring", format!("license {label} expires in {span}"))
+        (Severity::Warn, "source_license_expiring", format!("license {label} expires in {span} ({})", license.expires))
     };
     let item = source_item(name, severity, kind, &text, "install a renewal on that server");
     let item = if license.expires > now { item.due(license.expires.into()) } else { item };

@@ -10,6 +10,7 @@
 mod ranking;
 
 use std::cell::LazyCell;
+use std::cmp::Reverse;
 
 use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::license_name::product;
@@ -18,6 +19,7 @@ use quartermaster_types::quantity::{counted, used_of};
 pub use self::ranking::{Shortlist, URGENT_DAYS, by_category, worst};
 use crate::codec::sha256::sha256;
 use crate::domain::gate::enforcement::{self, GateState};
+use crate::domain::license::allowance::Allowance;
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{License, LicenseId, warning};
 use crate::domain::name::{Name, SlaveId, from_hex, hex};
@@ -25,7 +27,6 @@ use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
-use crate::projection::license::allowance::Allowance;
 use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout};
 use crate::projection::license::licensed_use::{Excess, Grantors, exceeded};
 use crate::projection::license::name::name_and_id;
@@ -155,6 +156,23 @@ pub fn messages_after<'a>(
 pub fn message(state: &State, id: &str) -> Option<MessageView> {
     let id = from_hex(id)?;
     causes(state, &Category::ALL).find(|cause| cause.id(state) == id).map(|cause| cause.view(state))
+}
+
+/// Describes the past expiries that no longer warn although nobody has accepted them, the newest first.
+#[must_use]
+pub fn old_expiries(state: &State) -> Vec<MessageView> {
+    let coverage = LazyCell::new(|| Coverage::new(state));
+    let mut causes = Vec::new();
+    for license in state.licensing.licenses.values().filter(|license| license.ends(state) <= state.now) {
+        let losses = coverage.losses(license);
+        if !losses.is_empty() && coverage.acceptance(license).is_none() && coverage.warned_losses(license).is_empty() {
+            causes.push(Cause::Expired(license, losses));
+        }
+    }
+
+    let mut views: Vec<MessageView> = causes.into_iter().map(|cause| cause.view(state)).collect();
+    views.sort_by_key(|view| Reverse(view.created));
+    views
 }
 
 /// The cause of a message. There may be hundreds of thousands, so ids and texts are built only when needed.
@@ -318,12 +336,18 @@ impl<'a> Cause<'a> {
                 let usage = used_of(stack.used.on(state.calendar.today), stack.quota_bytes);
                 format!("stack {} is over its quota: {usage} today", stack.id)
             }
-            Cause::Expiring(license, losses) => {
-                self.expiry_text(state, license, &format!("expires in {}", distance(license)), losses)
-            }
-            Cause::Expired(license, losses) => {
-                self.expiry_text(state, license, &format!("expired {} ago", distance(license)), losses)
-            }
+            Cause::Expiring(license, losses) => self.expiry_text(
+                state,
+                license,
+                &format!("expires in {} ({})", distance(license), license.expires),
+                losses,
+            ),
+            Cause::Expired(license, losses) => self.expiry_text(
+                state,
+                license,
+                &format!("expired {} ago ({})", distance(license), license.expires),
+                losses,
+            ),
             Cause::Exceeded(Excess { allowance: level @ Allowance::Level(_), .. }) => {
                 format!("{} {description}", product(Grantors::new(state).vendor(*level)?)?)
             }
@@ -384,14 +408,14 @@ const fn expiry_notice_start(license: &License) -> Moment {
     license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
 }
 
-/// Returns the licenses of all products that have ended or are about to, unless others take their place.
+/// Returns the licenses of all products that have ended or are about to, and whose losses warn.
 fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let all = state.licensing.licenses.values();
     let ending = all.filter(|license| license.expires != NEVER && expiry_notice_start(license) <= state.now);
     let coverage = LazyCell::new(|| Coverage::new(state));
     ending.filter_map(move |license| {
         let cause = if license.ends(state) <= state.now { Cause::Expired } else { Cause::Expiring };
-        let losses = coverage.losses(license);
+        let losses = coverage.warned_losses(license);
         (!losses.is_empty()).then(|| cause(license, losses))
     })
 }

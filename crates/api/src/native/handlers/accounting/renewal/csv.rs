@@ -45,6 +45,7 @@ const COLUMNS: &[&str] = &[
     "observed_days",
     "denied_users",
     "missing_data",
+    "accepted_by",
 ];
 
 pub(super) fn response(renewals: &Renewals) -> Response {
@@ -116,6 +117,7 @@ fn license_rows(sheet: &mut Sheet, license: &ExpiringLicense) {
             text("license", &license.id),
             text("source", source),
             value("expires", license.expires),
+            text("accepted_by", license.acceptance.as_ref().map_or("", |acceptance| &acceptance.user)),
         ]
     };
 

@@ -8,20 +8,27 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
+use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict;
-use quartermaster_core::projection::license::allowance::Allowance;
 use quartermaster_core::projection::license::expiry::{Coverage, Loss};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
+use quartermaster_presentation::convert;
 
 use super::super::period::count;
 use super::{PastDemand, daily_percentiles, known_bytes};
 use crate::native::handlers::source::watched;
 use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
+
+/// The number of days before today whose use is recent. They include the end of a month.
+const RECENT_DAYS: u32 = 35;
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only if it still has a
 /// loss, which means that no renewal has made up for it.
@@ -82,29 +89,49 @@ fn worst<'a>(verdicts: impl Iterator<Item = &'a Verdict>) -> Option<Verdict> {
 
 /// Returns the expiring licenses that are installed in this cluster.
 fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
-    let state = past.state;
-    let coverage = Coverage::new(state);
-    let levels = LazyCell::new(|| usage::levels(state));
+    let all = past.state.licensing.licenses.values().map(AsRef::as_ref);
+    let due: Vec<&License> = all.filter(|license: &&License| license.expires <= horizon).collect();
+    let described = due.iter().zip(describe(past, &due));
+    let listed =
+        described.filter(|(license, shown)| license.ends(past.state) > past.state.now || !shown.losses.is_empty());
+    listed.map(|(_, shown)| shown).collect()
+}
+
+/// Describes the expiries of installed licenses with the use of the last weeks, including today's.
+pub(in crate::native) fn with_recent_use(state: &State, licenses: &[&License]) -> Vec<ExpiringLicense> {
+    let today = state.calendar.today;
+    let mut described =
+        describe(&PastDemand::new(state, Period { from: today.back(RECENT_DAYS), to: today }), licenses);
+    for loss in described.iter_mut().flat_map(|license| &mut license.losses) {
+        // Without any reported use, the peak is unknown. The use may be on the vendor's own server.
+        loss.peak = loss.peak.filter(|peak| *peak > 0);
+    }
+    described
+}
+
+fn describe(past: &PastDemand<'_>, licenses: &[&License]) -> Vec<ExpiringLicense> {
+    let coverage = Coverage::new(past.state);
+    let levels = LazyCell::new(|| usage::levels(past.state));
     let level = |name: &str| levels.get(name).copied();
 
-    let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
-    let listed = due.filter_map(|license| {
+    let described = licenses.iter().map(|&license| {
         let with_verdict = |loss| {
             let shown = own_loss(past, loss, &level);
             ExpiryLoss { verdict: Some(verdict::of_loss(past, &coverage, license, loss, shown.current)), ..shown }
         };
         let losses: Vec<_> = coverage.losses(license).into_iter().map(with_verdict).collect();
-        (license.ends(state) > state.now || !losses.is_empty()).then(|| ExpiringLicense {
+        ExpiringLicense {
             id: hex(&license.id),
             label: license.label.to_string(),
             display_name: Some(display_name(license)).filter(|name| license.label != *name),
             sources: Vec::new(),
             expires: license.expires.into(),
             verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
+            acceptance: coverage.acceptance(license).map(convert::acceptance),
             losses,
-        })
+        }
     });
-    listed.collect()
+    described.collect()
 }
 
 /// Describes a loss of one of the cluster's licenses. `level` returns the current value of a quantity that slaves
@@ -161,6 +188,7 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
             sources: copies.iter().map(|(name, ..)| name.to_string()).collect(),
             expires: license.expires.into(),
             verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
+            acceptance: None,
             losses,
         })
     });

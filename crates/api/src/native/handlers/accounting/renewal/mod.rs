@@ -4,7 +4,7 @@
 //! milliseconds for which exactly that many were in use.
 
 mod csv;
-mod licenses;
+pub(in crate::native) mod licenses;
 
 use std::collections::BTreeSet;
 

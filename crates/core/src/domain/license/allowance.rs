@@ -4,8 +4,8 @@ use std::fmt;
 
 use quartermaster_types::quantity::exact;
 
-use crate::domain::license::License;
-use crate::domain::license::term::LevelLimit;
+use super::License;
+use super::term::LevelLimit;
 
 /// A resource that licenses limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +51,7 @@ impl<'a> Allowance<'a> {
     }
 
     /// Formats an amount of the resource. Volumes are exact, so that different amounts never look equal.
-    pub(in crate::projection) fn amount(self, amount: u64) -> String {
+    pub(crate) fn amount(self, amount: u64) -> String {
         if !matches!(self, Allowance::Quota(_) | Allowance::Audited(_) | Allowance::OtherSourcetypes) {
             return if amount == u64::MAX { "unlimited".to_owned() } else { amount.to_string() };
         }
@@ -79,7 +79,7 @@ impl fmt::Display for Allowance<'_> {
 
 /// Returns the levels that a license limits. If it limits none, returns the first, which stands for the whole product.
 /// For example, a Redis license always has terms for RAM and flash shards, even if its issuer has not mentioned them.
-pub(super) fn stated_levels(license: &License) -> Vec<&LevelLimit> {
+pub(crate) fn stated_levels(license: &License) -> Vec<&LevelLimit> {
     let limited: Vec<&LevelLimit> = license.levels().filter(|term| term.limit.is_some()).collect();
     if limited.is_empty() { license.levels().take(1).collect() } else { limited }
 }

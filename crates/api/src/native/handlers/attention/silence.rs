@@ -1,0 +1,58 @@
+//! Attention items for slaves that have stopped reporting: all of the site, all of one pool, or single ones.
+
+use quartermaster_core::domain::pool::Pool;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::accounting::missing_data;
+use quartermaster_core::projection::status::silence;
+use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_types::duration::{self, DAY_MS};
+use quartermaster_types::quantity::counted;
+
+use super::{Scope, shortlist};
+use crate::native::schema::{AttentionItem, Severity, Topic};
+
+/// The kind of the items about the site and about a pool. Only the latter have a name.
+pub(super) const ALL_SILENT: &str = "all_slaves_silent";
+/// How long a silent slave stays listed. After that it has probably been retired.
+const LISTED_MS: u64 = 3 * DAY_MS;
+/// How long a silent pool warns. After that it is a note.
+const WARNED_MS: u64 = 35 * DAY_MS;
+
+/// Returns a warning if metering has stopped altogether, and otherwise the pools in which it has.
+pub(super) fn stopped_metering(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+    let step = "check the slaves' network and credentials; if all of them are retired, remove them with `slave forget`";
+    let age = |since: Moment| duration::rough(state.now.seconds() - since.seconds());
+    if let Some(since) = silence::of_site(state) {
+        let text = format!("no slave has reported usage for {}", age(since));
+        return vec![item(Severity::Warn, Topic::Slave, ALL_SILENT, text).next(step, "slave list")];
+    }
+
+    let mut pools = silence::of_pools(state);
+    pools.retain(|(pool, _)| scope.includes(&pool.name));
+    shortlist::of_one_kind(&pools, scope, |&(Pool { name, .. }, since)| {
+        let severity = if since.plus_ms(WARNED_MS) < state.now { Severity::Info } else { Severity::Warn };
+        let text = format!("no slave of pool {name} has reported usage for {}", age(since));
+        let command = format!("slave list {}", option("--pool", name));
+        item(severity, Topic::Pool, ALL_SILENT, text).next(step, &command).about(name)
+    })
+}
+
+/// Returns a note that names the slaves which have fallen silent recently.
+pub(super) fn silent_slaves(state: &State, scope: &Scope<'_>) -> Option<AttentionItem> {
+    let mut silent = missing_data::silent_slaves(state);
+    silent.retain(|slave| slave.last_report.plus_ms(LISTED_MS) > state.now && scope.includes(&slave.id));
+
+    let (text, name) = match silent[..] {
+        [] => return None,
+        [only] => (format!("slave {} has stopped reporting", only.label), &*only.id),
+        _ => {
+            let newest: Vec<&str> = silent.iter().take(scope.per_kind).map(|slave| slave.label.as_str()).collect();
+            let slaves = counted(silent.len() as u64, "slave");
+            (format!("{slaves} have stopped reporting, most recently {}", newest.join(", ")), "")
+        }
+    };
+    let step = "check the agents; unreported usage is not counted";
+    let note = item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent");
+    Some(if name.is_empty() && !scope.is_overview { note.summarizes(silent.len()) } else { note.about(name) })
+}

@@ -1,0 +1,59 @@
+//! `license accept-expiry`: records that the drop at a license's expiry is intended.
+
+use clap::Args;
+use quartermaster_client::Request;
+use quartermaster_client::types::{ExpiringLicense, Page};
+use quartermaster_core::domain::rules::Rules as _;
+
+use crate::accounting::renewal::license_rows;
+use crate::print::{grid, plain};
+use crate::{Context, Failure, Response, labels};
+
+#[derive(Debug, Args)]
+pub(crate) struct AcceptExpiry {
+    /// License names, labels, IDs or ID prefixes
+    #[arg(required = true, value_name = "ID")]
+    ids: Vec<String>,
+    /// Withdraw the acceptance, so that the expiry warns again
+    #[arg(long)]
+    undo: bool,
+}
+
+impl AcceptExpiry {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let client = context.client.connect()?;
+        // An older node would only respond that the route does not exist.
+        if client.cluster().await.is_ok_and(|cluster| !cluster.rules.accepts_expiries()) {
+            return Err(Failure::refused("accepting an expiry requires a cluster upgrade")
+                .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
+        }
+
+        let mut ids = Vec::new();
+        for name in self.ids {
+            ids.push(labels::license(&client, name).await?);
+        }
+
+        let is_dry_run = context.client.is_dry_run();
+        if self.undo {
+            client.withdraw_acceptance(&ids).await?;
+            let verb = if is_dry_run { "would withdraw" } else { "withdrew" };
+            ids.iter().for_each(|id| context.out.say(&format!("{verb} the acceptance of license {id}")));
+            return Ok(());
+        }
+
+        let page = Response::<Page<ExpiringLicense>>::to(Request::accept_expiry(&ids), &client).await?;
+        context.out.either(&page.json, || table(&page.items))?;
+        let verb = if is_dry_run { "would accept" } else { "accepted" };
+        for license in &page.items {
+            context.out.say(&format!("{verb} the expiry of {}", plain(license.name())));
+        }
+        Ok(())
+    }
+}
+
+fn table(licenses: &[ExpiringLicense]) -> String {
+    let heads = ["LICENSE", "EXPIRES", "LOSES", "CHANGE", "RECENT PEAK"];
+    let mut rows: Vec<Vec<String>> = licenses.iter().flat_map(license_rows).collect();
+    rows.iter_mut().for_each(|row| row.truncate(heads.len()));
+    grid(&heads, rows, &[4])
+}

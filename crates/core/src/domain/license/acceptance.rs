@@ -1,0 +1,134 @@
+//! Accepted expiries (since rules version 15).
+//!
+//! A renewal and a further purchase can have identical files, so only a person knows whether the drop at an expiry is
+//! intended. An *acceptance* records that decision, with the amounts that will remain.
+//!
+//! For example, 100 of 200 seats expire, and somebody accepts that 100 remain. If the other license is removed before the
+//! expiry, the acceptance no longer *holds*. One that holds at the expiry is final, so that removing other licenses later
+//! does not raise the question again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::allowance::Allowance;
+use super::grants::{Grants, granted};
+use super::validity::end_of;
+use super::{License, LicenseId};
+use crate::domain::event::Event;
+use crate::domain::name::{Name, check_range, hex};
+use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
+use crate::domain::state::State;
+use crate::domain::time::Moment;
+
+/// Maximum number of licenses in one command.
+pub const MAX_ACCEPTED: u64 = 50;
+
+/// A person's decision that a license may expire.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Acceptance {
+    /// The license's expiry.
+    pub expires: Moment,
+    /// What remains of each allowance that the license grants. Features that end are left out.
+    pub remaining: Vec<Remainder>,
+    /// The user who has accepted it.
+    pub user: Name,
+    pub at: Moment,
+}
+
+/// The amount of an allowance after an expiry. `kind` and `name` are its [`Allowance::labels`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Remainder {
+    pub kind: Name,
+    pub name: Name,
+    pub amount: u64,
+}
+
+/// Accepts the expiries of these licenses, or withdraws their acceptances.
+pub(in crate::domain) fn decide(
+    state: &State,
+    user: &Name,
+    ids: &[LicenseId],
+    undo: bool,
+) -> Result<Vec<Event>, Refusal> {
+    if !state.rules.accepts_expiries() {
+        return Err(Refusal::RuleBroken { what: "this command requires rules version 15".into() });
+    }
+    check_range("licenses", ids.len() as u64, 1, MAX_ACCEPTED)?;
+
+    let grants = Grants::installed(state);
+    let mut events = Vec::new();
+    for id in ids.iter().collect::<BTreeSet<_>>() {
+        let Some(license) = state.licensing.licenses.get(id) else {
+            return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+        };
+        events.push(if undo {
+            Event::AcceptanceWithdrawn { license: *id }
+        } else {
+            let remaining = remainders(state, &grants, license);
+            let acceptance = Acceptance { expires: license.expires, remaining, user: user.clone(), at: state.now };
+            Event::ExpiryAccepted { license: *id, acceptance: Arc::new(acceptance) }
+        });
+    }
+    Ok(events)
+}
+
+fn remainders<'a>(state: &State, grants: &Grants<'a>, license: &'a License) -> Vec<Remainder> {
+    let mut remainders = Vec::new();
+    for allowance in granted(state, license).into_keys() {
+        let amount = grants.amount_at(allowance, end_of(license.expires));
+        if amount > 0 || !matches!(allowance, Allowance::Feature(_)) {
+            let [kind, name] = allowance.labels().map(Name::from);
+            remainders.push(Remainder { kind, name, amount });
+        }
+    }
+    remainders
+}
+
+/// Extends the events of an installation, so that a license keeps the acceptance of one that it replaces if both expire
+/// at the same time.
+pub(in crate::domain) fn carry_over(state: &State, mut events: Vec<Event>) -> Vec<Event> {
+    let mut new = None;
+    let mut replaced = Vec::new();
+    for event in &events {
+        if let Event::LicenseInstalled { license } = event {
+            new.get_or_insert((license.id, license.expires));
+        } else if let Event::LicenseRemoved { license } = event {
+            replaced.extend(state.licensing.acceptances.get(license));
+        }
+    }
+
+    if let Some((license, expires)) = new
+        && let Some(acceptance) = replaced.into_iter().find(|acceptance| acceptance.expires == expires)
+    {
+        events.push(Event::ExpiryAccepted { license, acceptance: Arc::clone(acceptance) });
+    }
+    events
+}
+
+/// Returns a license's acceptance if it holds. `grants` are those of the installed licenses.
+#[must_use]
+pub fn of<'a>(state: &'a State, grants: &Grants<'a>, license: &'a License) -> Option<&'a Acceptance> {
+    let acceptance = state.licensing.acceptances.get(&license.id)?;
+    let accepted: BTreeMap<[&str; 2], u64> =
+        acceptance.remaining.iter().map(|one| ([one.kind.as_str(), one.name.as_str()], one.amount)).collect();
+
+    // An amount that the license did not grant at the time, as in a group that was not active, has not been accepted.
+    let is_kept = |allowance: Allowance<'a>| match accepted.get(&allowance.labels()) {
+        Some(amount) => grants.amount_at(allowance, end_of(license.expires)) >= *amount,
+        None => matches!(allowance, Allowance::Feature(_)),
+    };
+    (license.expired || granted(state, license).into_keys().all(is_kept)).then_some(acceptance.as_ref())
+}
+
+/// Drops the acceptance of a license that is about to be marked as expired, unless it holds.
+pub(super) fn settle(state: &mut State, id: &LicenseId) {
+    if state.licensing.acceptances.contains_key(id)
+        && let Some(license) = state.licensing.licenses.get(id)
+        && of(state, &Grants::installed(state), license).is_none()
+    {
+        state.licensing.acceptances.remove(id);
+    }
+}

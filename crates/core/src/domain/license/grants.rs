@@ -1,0 +1,119 @@
+//! How much of each [`Allowance`] licenses grant over time.
+//!
+//! The result decides whether an [acceptance](super::acceptance) holds, so a change needs new rules.
+
+use std::collections::BTreeMap;
+
+use super::allowance::{Allowance, stated_levels};
+use super::stack::POOLABLE_GROUP;
+use super::validity::{Grant, sum_at};
+use super::{License, RESET_FEATURE, Term};
+use crate::domain::state::State;
+use crate::domain::time::Moment;
+
+/// The grants of some licenses, by allowance.
+pub struct Grants<'a> {
+    state: &'a State,
+    by_allowance: BTreeMap<Allowance<'a>, Vec<Grant>>,
+}
+
+impl<'a> Grants<'a> {
+    /// Collects the grants of the installed licenses, none of which counts before its installation.
+    #[must_use]
+    pub fn installed(state: &'a State) -> Grants<'a> {
+        Grants::new(state, state.licensing.licenses.values().map(AsRef::as_ref), License::grant)
+    }
+
+    /// Collects the grants of these licenses, each from its signed start.
+    pub fn as_signed(state: &'a State, licenses: impl Iterator<Item = &'a License>) -> Grants<'a> {
+        Grants::new(state, licenses, |license, amount| Grant { starts: license.starts, ..license.grant(amount) })
+    }
+
+    fn new(
+        state: &'a State,
+        licenses: impl Iterator<Item = &'a License>,
+        grant: fn(&License, u64) -> Grant,
+    ) -> Grants<'a> {
+        let mut by_allowance: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for license in licenses {
+            for (allowance, amount) in granted(state, license) {
+                by_allowance.entry(allowance).or_default().push(grant(license, amount));
+            }
+        }
+        Grants { state, by_allowance }
+    }
+
+    /// Returns the grants of one allowance.
+    #[must_use]
+    pub fn of(&self, allowance: Allowance<'a>) -> &[Grant] {
+        self.by_allowance.get(&allowance).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the licensed amount at a time.
+    #[must_use]
+    pub fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
+        total(self.state, allowance, self.of(allowance), at)
+    }
+}
+
+/// Combines the grants that are valid at a time. A feature is either 0 or 1. Quotas add up only if the license group in
+/// use is [`POOLABLE_GROUP`]; in any other group, the largest license counts.
+#[must_use]
+pub fn total(state: &State, allowance: Allowance<'_>, grants: &[Grant], at: Moment) -> u64 {
+    // Summing a single grant yields its amount if it is valid at that time, and 0 otherwise.
+    let mut amounts = grants.iter().map(|grant| sum_at(&[*grant], at));
+    if matches!(allowance, Allowance::Feature(_)) {
+        amounts.any(|amount| amount > 0).into()
+    } else if matches!(allowance, Allowance::Quota(_)) && state.licensing.active_group != POOLABLE_GROUP {
+        amounts.max().unwrap_or(0)
+    } else {
+        sum_at(grants, at)
+    }
+}
+
+/// Returns the grants of a license while it is valid. A distrusted key grants nothing, and volume counts only in the
+/// active group.
+#[must_use]
+pub fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u64> {
+    if !license.is_trusted(state) {
+        return BTreeMap::new();
+    }
+
+    let mut amounts = BTreeMap::new();
+    let mut add = |allowance, amount: u64| {
+        // `RESET_FEATURE` only marks a license that clears warnings, so nothing is lost when it ends.
+        if amount > 0 && allowance != Allowance::Feature(RESET_FEATURE) {
+            amounts.entry(allowance).and_modify(|sum: &mut u64| *sum = sum.saturating_add(amount)).or_insert(amount);
+        }
+    };
+
+    for term in &license.terms {
+        match term {
+            Term::Meter(meter) if meter.group == state.licensing.active_group => {
+                add(Allowance::Quota(&meter.stack), meter.quota_bytes);
+                meter.features.iter().for_each(|name| add(Allowance::Feature(name), 1));
+            }
+            Term::Seats(seats) => {
+                add(Allowance::Seats(&seats.seat_type), seats.count);
+                add(Allowance::Workers(&seats.seat_type), seats.workers);
+            }
+            Term::Accounts(accounts) => {
+                add(Allowance::Accounts, accounts.seats);
+                let switches = accounts.features.iter().chain(&accounts.handlers);
+                switches.for_each(|(name, on)| add(Allowance::Feature(name), (*on).into()));
+            }
+            Term::Features(features) => features.iter().for_each(|name| add(Allowance::Feature(name), 1)),
+            Term::Meter(_)
+            | Term::Level(_)
+            | Term::SeatLimits(_)
+            | Term::Cluster(_)
+            | Term::Issue(_)
+            | Term::Program(_) => {}
+        }
+    }
+    for term in stated_levels(license) {
+        // `u64::MAX` stands for "unlimited".
+        add(Allowance::Level(&term.level), term.limit.unwrap_or(u64::MAX));
+    }
+    amounts
+}
