@@ -46,6 +46,8 @@ class Checkout:
     def run(self) -> Session:
         """Wait for a seat on which work may start. After any exception, the caller must call `abandon`."""
         backoff = TICK_SECONDS
+        # Python prints warnings by default, so a wrong address does not look like a long queue.
+        report = log.warning
         while True:
             try:
                 session = self.advance()
@@ -60,7 +62,8 @@ class Checkout:
                 is_misconfigured = isinstance(error, BadCredential) and not self.created
                 if is_misconfigured or self.age.elapsed() >= max(self.wait, MAX_RETRY_SECONDS):
                     raise
-                log.info("waiting for the cluster: %s", error)
+                report("waiting for the cluster: %s", error)
+                report = log.info
                 time.sleep(max(error.retry_after, TICK_SECONDS))
             except SeatError as error:
                 if error.code not in LIMIT_CODES or not self.time_left():

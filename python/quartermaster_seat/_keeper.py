@@ -8,14 +8,18 @@ from collections.abc import Callable
 from threading import Event, Lock, Thread, current_thread
 
 from ._clock import TICK_SECONDS, Stopwatch
-from ._errors import RejectedProof, SeatError, SeatLost, Unserved, log
+from ._errors import BadCredential, RejectedProof, SeatError, SeatLost, Unserved, log
 from ._lease import Lease
-from ._session import MAX_CLEANUP_SECONDS
+from ._session import MAX_CLEANUP_SECONDS, MAX_RETRY_SECONDS
 from ._term import REASONS, Term
 
 MIN_PAUSE_SECONDS = 0.25
 # If a tick takes this long, the process has been suspended.
 MIN_SLEEP_SECONDS = 5.0
+# How often a program that waits for a renewal looks at its result.
+POLL_SECONDS = 0.02
+# After it has waited in vain, a program works this many times as long before it waits again.
+WORK_PER_WAIT = 9
 
 
 class Keeper:
@@ -27,6 +31,14 @@ class Keeper:
 
         # Why the last attempt to renew the term has failed.
         self.failure: SeatError | None = None
+        # How many attempts have begun, and the number of the last one that has failed.
+        self.attempts = 0
+        self.failed_attempt = 0
+        # Ends the renewer's pause.
+        self.wakeup = Event()
+        # Until this monotonic time, the program does not wait for a renewal.
+        self.work_until = 0.0
+
         self.loss: SeatLost | None = None
         # A loss and the end of the block both set `stopped`. The lock decides which of them came first.
         self.stopped = Event()
@@ -44,6 +56,7 @@ class Keeper:
     def close(self) -> None:
         with self.lock:
             self.stopped.set()
+        self.wakeup.set()
 
         try:
             for thread in (self.notifier, self.renewer):
@@ -53,12 +66,68 @@ class Keeper:
             # Even a lost seat is only returned now, because its work may have continued for a moment.
             self.lease.give_back()
 
+    def wait_for_renewal(self) -> None:
+        """Hold the calling thread while a renewal is due.
+
+        A request needs the interpreter lock many times, so it times out if it has to wait for a long call each time.
+        """
+        waited = 0.0
+        # An attempt that has already begun may fail only because the program has held the lock.
+        first_fair_attempt = None
+        while self.is_overdue() or (self.is_due() and time.monotonic() >= self.work_until):
+            if first_fair_attempt is None:
+                first_fair_attempt = self.attempts + 1
+                self.wakeup.set()
+
+            age = Stopwatch()
+            if self.stopped.wait(POLL_SECONDS):
+                return
+            elapsed = age.elapsed()
+            waited += min(elapsed, TICK_SECONDS)
+
+            if self.is_due() and waited >= MAX_RETRY_SECONDS:
+                self.postpone_waiting(waited)
+            elif elapsed >= TICK_SECONDS:
+                # Another thread of the program has held the lock, and is probably about to wait too.
+                first_fair_attempt = None
+            elif self.failed_attempt >= first_fair_attempt:
+                self.postpone_waiting(waited)
+
+    def postpone_waiting(self, waited: float) -> None:
+        """Let the program work during an outage, but not for so long that its seat could expire after the outage."""
+        wanted = max(waited * WORK_PER_WAIT, self.term.recovery / 10)
+        self.work_until = time.monotonic() + min(wanted, self.term.length / 3)
+
+    def is_due(self) -> bool:
+        term = self.term
+        return term.age.elapsed() >= term.due
+
+    def is_overdue(self) -> bool:
+        """Return True if the term has ended, and only a renewal can prevent the loss."""
+        term = self.term
+        return term.age.elapsed() >= term.length and not self.is_excused()
+
+    def is_excused(self) -> bool:
+        """Return True if nothing but silence has prevented the renewal, and the program has no deadline to keep.
+
+        Such a program usually works on, and the cluster keeps its seat during an outage. Giving up would leave it uncounted.
+        """
+        failure = self.failure
+        is_silence = failure is None or (isinstance(failure, Unserved) and not isinstance(failure, BadCredential))
+        return is_silence and self.on_lost is None and self.lease.program is None
+
     def renew(self) -> None:
         pause = 0.0
         while self.wait(max(self.term.due - self.term.age.elapsed(), pause, MIN_PAUSE_SECONDS)):
+            # The program may have asked for the renewal that has just succeeded.
+            if not self.is_due():
+                continue
+
+            self.attempts += 1
             try:
                 self.term = self.lease.renew(self.term, self.stopped) or self.term
                 self.failure = None
+                self.work_until = 0
                 pause = 0
             except SeatLost as error:
                 self.lose(error)
@@ -66,17 +135,19 @@ class Keeper:
                 if self.failure is None:
                     log.warning("cannot renew the seat, and will keep trying: %s", error)
                 self.failure = error
+                self.failed_attempt = self.attempts
 
                 # The pause grows during an outage, but always leaves room for several attempts.
                 wanted = max(pause + TICK_SECONDS, error.retry_after if isinstance(error, Unserved) else 0)
                 pause = min(wanted, self.term.recovery / 10)
 
     def wait(self, seconds: float) -> bool:
-        """Return True after this time, or False as soon as the keeper has stopped."""
+        """Return True after this time or a wakeup, or False as soon as the keeper has stopped."""
         age = Stopwatch()
         while (left := seconds - age.elapsed()) > 0:
-            if self.stopped.wait(min(left, TICK_SECONDS)):
+            if self.wakeup.wait(min(left, TICK_SECONDS)):
                 break
+        self.wakeup.clear()
         return not self.stopped.is_set()
 
     def watch(self) -> None:
@@ -91,6 +162,8 @@ class Keeper:
                 term = self.term
                 previous_age = tried = 0
             age = term.age.elapsed()
+            if self.is_excused():
+                continue
 
             # Only a sleep that began within the term earns a new recovery, so sleeping often cannot extend the term.
             if age - previous_age >= MIN_SLEEP_SECONDS and previous_age < term.length:
@@ -112,8 +185,10 @@ class Keeper:
         with self.lock:
             if self.stopped.is_set():
                 return
-            self.stopped.set()
+            # Whoever sees `stopped` must also see the loss.
             self.loss = SeatLost(cause.code, f"the seat is lost: {cause}")
+            self.stopped.set()
+            self.wakeup.set()
             self.notifier.start()
 
     def notify(self) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import http.client
 import ipaddress
 import json
@@ -9,6 +10,7 @@ import re
 import socket
 import ssl
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
 from email.utils import parsedate_to_datetime
@@ -17,6 +19,7 @@ from queue import Empty, SimpleQueue
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
+from ._clock import TICK_SECONDS
 from ._errors import BadCredential, SeatError, Unserved, log
 
 # The largest response is a proof, for which the Rust client has the same limit.
@@ -111,11 +114,13 @@ class Nodes:
             raise SeatError("configuration", "the token is missing: set QUARTERMASTER_TOKEN_FILE")
         try:
             with self.token_file.open("rb") as file:
-                # Editors on Windows may add a byte order mark.
-                token = file.read(MAX_TOKEN_BYTES).decode("utf-8-sig", "replace").strip()
+                content = file.read(MAX_TOKEN_BYTES)
         except OSError as error:
             raise BadCredential("configuration", f"cannot read the token: {error}") from None
 
+        # Windows PowerShell writes UTF-16, and editors on Windows may add a byte order mark to UTF-8.
+        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        token = content.decode("utf-16" if is_utf16 else "utf-8-sig", "replace").strip()
         if not re.fullmatch(r"[!-~]+", token):
             raise BadCredential("configuration", f"{self.token_file} does not contain a token")
         return token
@@ -157,9 +162,7 @@ class Nodes:
 
         try:
             start_thread(run)
-            result = results.get(timeout=timeout)
-        except Empty:
-            raise TimeoutError("timed out") from None
+            result = receive(results, timeout)
         finally:
             abandoned.set()
             for opened in sockets:
@@ -214,6 +217,17 @@ class Nodes:
                 unserved.retry_after = min(int(headers.get("Retry-After", "")), MAX_RETRY_AFTER_SECONDS)
             raise unserved
         raise SeatError(code, message)
+
+
+def receive(results: SimpleQueue[T], timeout: float) -> T:
+    """Wait in short slices, because Ctrl-C cannot interrupt a wait for a lock on Windows."""
+    deadline = time.monotonic() + timeout
+    while True:
+        left = max(deadline - time.monotonic(), 0)
+        with suppress(Empty):
+            return results.get(timeout=min(left, TICK_SECONDS))
+        if not left:
+            raise TimeoutError("timed out")
 
 
 def start_thread(function: Callable[[], None]) -> None:

@@ -24,8 +24,9 @@ def absolute(path: str | os.PathLike[str] | None) -> Path | None:
 class Seat:
     """Holds a seat of `seat_type` during a `with` block, and renews it in the background.
 
-    Entering the block raises `SeatError` if no seat can be had. If the seat is lost later, the end of the block raises
-    `SeatLost`, unless the block has raised an exception itself.
+    Entering the block raises `SeatError` if no seat can be had. If the seat is lost later, `check` raises `SeatLost`. So
+    does the end of the block, unless the block has raised an exception itself. Without `issuers` and `on_lost`, a cluster
+    that cannot be reached causes no loss.
 
     Args:
         issuers: Your public keys in PEM format. The seat must then belong to a license that one of them has signed.
@@ -123,6 +124,24 @@ class Seat:
     def expires(self) -> datetime | None:
         """The last licensed second, in UTC. None if the license never expires, and without `issuers`."""
         return self._taken().term.expires
+
+    def check(self) -> None:
+        """Raise `SeatLost` if the seat is lost. Call this between the steps of your work, in every thread that computes.
+
+        It returns at once, unless a renewal is due. It then waits for that renewal, which C code that holds the global
+        interpreter lock would prevent. During an outage, it only waits now and then. In a forked child, it does nothing.
+        """
+        keeper = self._taken()
+        if keeper.pid != os.getpid():
+            return
+
+        keeper.wait_for_renewal()
+        if not keeper.stopped.is_set():
+            return
+        if keeper.loss:
+            # Threads that raised the same object would mix their tracebacks.
+            raise SeatLost(*keeper.loss.args)
+        raise RuntimeError("a seat can only be checked within its `with` block")
 
     def borrow(self, seconds: float) -> datetime:
         """Borrow the seat for offline use, and write its proof to `saved`. The seat cannot be returned early.

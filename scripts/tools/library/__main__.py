@@ -15,12 +15,13 @@ from testkit.node import SLOW_ELECTIONS
 from testkit.process import run
 from testkit.tool import run_main, temp_dir
 
-from library import install, releases, rules, transport
+from library import install, releases, rules, steps, transport
 from library.customer import PUBLIC_KEY, Customer, Python
 
 # The tests mostly wait for leases.
 MAX_PARALLEL_TESTS = 16
-TESTS = [test for module in (releases, transport, rules) for name, test in vars(module).items() if name.startswith("test_")]
+MODULES = (steps, releases, transport, rules)
+TESTS = [test for module in MODULES for name, test in vars(module).items() if name.startswith("test_")]
 
 
 def passes(name: str, test: Callable[[], None]) -> bool:

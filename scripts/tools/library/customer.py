@@ -11,6 +11,7 @@ from uuid import uuid4
 from testkit import ROOT
 from testkit.checks import Pending, expect, expect_equal, wait_until
 from testkit.cluster import Cluster, Member
+from testkit.compat import parse_time
 from testkit.process import Daemon, Variables, run
 from testkit.web import request
 
@@ -148,6 +149,12 @@ class Customer(contextlib.ExitStack):
         after = self.session()
         expect_equal(after["seat"], before["seat"], "the renewed seat")
         return after
+
+    def wait_for_heartbeat_after(self, moment: float, seat: int) -> None:
+        def last_beat() -> float:
+            return parse_time(self.call("GET", f"sessions/{seat}")["last_beat"]).timestamp()
+
+        wait_until("the seat is renewed", lambda: last_beat() > moment, interval=1)
 
     def occupy(self, client: str = "other") -> str:
         """Takes a seat as the administrator, and returns its path."""

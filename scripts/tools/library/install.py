@@ -11,12 +11,13 @@ from testkit.checks import expect, expect_equal
 from testkit.node import current_binary
 from testkit.process import run, system
 
-MAX_EXAMPLE_LINES = 15
+MAX_EXAMPLE_LINES = 18
 
 
 def check_examples() -> None:
     copy = (ROOT / "examples/verify_proof.py").read_bytes()
     expect(copy == (MODULE / "verify_proof.py").read_bytes(), "examples/verify_proof.py is a copy of the library's verifier")
+    expect((MODULE.parent / "LICENSE").read_bytes() == (ROOT / "LICENSE").read_bytes(), "python/LICENSE is a copy of LICENSE")
 
     example = (ROOT / "examples/solver.py").read_text(encoding="utf-8")
     expect(len(example.splitlines()) <= MAX_EXAMPLE_LINES, f"the example has at most {MAX_EXAMPLE_LINES} lines")
@@ -44,14 +45,15 @@ def install_wheel(python: Path, folder: Path) -> None:
 
     names = "import quartermaster_seat as q; print(*(name for name in dir(q) + dir(q.Seat) if name[0] != '_'))"
     public = run(python, "-S", "-c", names, env={"PYTHONPATH": folder / "plain"}).stdout.strip()
-    expect_equal(public, "Seat SeatError SeatLost borrow expires features owner", "the public names")
+    expect_equal(public, "Seat SeatError SeatLost borrow check expires features owner", "the public names")
 
 
 def contents(target: Path) -> object:
     files = {file.name: file.read_bytes() for file in (target / MODULE.name).iterdir() if file.is_file()}
     [metadata] = target.glob(f"{MODULE.name}-*/METADATA")
     lines = metadata.read_text(encoding="utf-8").splitlines()
-    return files, {line for line in lines if line.startswith(("Name", "Version", "Requires", "Provides"))}
+    licenses = [file.read_bytes() for file in metadata.parent.rglob("LICENSE")]
+    return files, licenses, {line for line in lines if line.startswith(("Name", "Version", "Requires", "Provides"))}
 
 
 def check_sources(python: Path, folder: Path) -> None:

@@ -1,7 +1,10 @@
 """Addresses, TLS, proxies and failing nodes."""
 
+import codecs
 import contextlib
+import json
 import re
+import signal
 import time
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -80,6 +83,30 @@ def test_a_token_goes_only_to_a_trusted_server(customer: Customer) -> None:
     customer.job(variables, ca=customer.cluster.ca, token_file=customer.token_file).leave()
 
 
+def test_a_token_file_may_have_any_byte_order_mark(customer: Customer) -> None:
+    customer.license(lease=None)
+    line = customer.token_file.read_text(encoding="utf-8").replace("\n", "\r\n")
+    # The first is what `>` writes in Windows PowerShell.
+    for mark, encoding in ((codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"), (codecs.BOM_UTF8, "utf-8")):
+        customer.token_file.write_bytes(mark + line.encode(encoding))
+        customer.job().leave()
+
+    customer.token_file.write_bytes(codecs.BOM_UTF16_LE + line.encode("utf-16-le")[:-1])
+    customer.job().wait_for("does not contain a token").ends_with("configuration")
+
+
+def test_a_wait_warns_once_of_a_wrong_address_but_not_of_a_queue(customer: Customer) -> None:
+    with mock_server(lambda _: Response(404, "text/html", "Not found")) as other_server:
+        job = customer.job(addresses=other_server.url, wait=HOUR).wait_for("INFO quartermaster_seat: waiting for the cluster")
+        expect_equal(job.output().count("WARNING quartermaster_seat: waiting for the cluster"), 1, "the warnings")
+        job.kill()
+
+    customer.license(lease=None)
+    customer.occupy()
+    job = customer.job(wait=HOUR).wait_for("position 1")
+    expect("WARNING" not in job.output(), f"a queue causes no warning:\n{job.output()}")
+
+
 def test_programs_queue_and_renew_through_haproxy(customer: Customer) -> None:
     customer.license()
     [port] = local.free_ports(1)
@@ -98,7 +125,7 @@ def test_programs_queue_and_renew_through_haproxy(customer: Customer) -> None:
     expect_equal(customer.sessions(), [], "the sessions")
 
 
-def test_the_example_runs_with_a_dev_node_and_stops_at_a_loss(customer: Customer) -> None:
+def test_the_example_runs_with_a_dev_node_and_stops_at_a_signal_or_a_loss(customer: Customer) -> None:
     binary = customer.cluster.binary
     home = customer.home
     address = free_address()
@@ -116,9 +143,20 @@ def test_the_example_runs_with_a_dev_node_and_stops_at_a_loss(customer: Customer
     command("license", "add", sign(binary, home, command("cluster", "site"), "solver", 1))
     command("seat", "rules", "solver", "--lease", "30s")
 
-    example = customer.spawn("proofs", home / "example.log", ROOT / "examples/solver.py", *range(HOUR), env=variables)
-    example.wait_for("solved 0 for Acme on the GPU")
-    command("seat", "release", 1)
+    def start_example(log: str) -> Program:
+        example = customer.spawn("proofs", home / log, ROOT / "examples/solver.py", *range(HOUR), env=variables)
+        return example.wait_for("solved 0 for Acme on the GPU")
+
+    def seats() -> list[int]:
+        return [session["seat"] for session in json.loads(command("seat", "sessions", "-o", "json"))["items"]]
+
+    example = start_example("terminated.log")
+    example.process.send_signal(signal.SIGTERM)
+    expect_equal(wait_until("the example has exited", example.process.poll), 143, "the exit code after SIGTERM")
+    expect_equal(seats(), [], "the seats after SIGTERM")
+
+    example = start_example("released.log")
+    command("seat", "release", *seats())
     example.wait_for("error: the seat is lost: an operator has released")
     expect_equal(wait_until("the example has exited", example.process.poll), 1, "the exit code")
 
