@@ -74,14 +74,13 @@ class Keeper:
         waited = 0.0
         # An attempt that has already begun may fail only because the program has held the lock.
         first_fair_attempt = None
-        while self.is_overdue() or (self.is_due() and time.monotonic() >= self.work_until):
+        while self.must_wait():
             if first_fair_attempt is None:
                 first_fair_attempt = self.attempts + 1
                 self.wakeup.set()
 
             age = Stopwatch()
-            if self.stopped.wait(POLL_SECONDS):
-                return
+            time.sleep(POLL_SECONDS)
             elapsed = age.elapsed()
             waited += min(elapsed, TICK_SECONDS)
 
@@ -93,6 +92,15 @@ class Keeper:
             elif self.failed_attempt >= first_fair_attempt:
                 self.postpone_waiting(waited)
 
+    def must_wait(self) -> bool:
+        if self.stopped.is_set() or not self.is_due():
+            return False
+
+        # After a deadline, the program waits for a renewal or the loss. Its calls would otherwise delay the watcher too.
+        term = self.term
+        is_overdue = term.age.elapsed() >= term.length and not self.is_excused()
+        return is_overdue or time.monotonic() >= self.work_until
+
     def postpone_waiting(self, waited: float) -> None:
         """Let the program work during an outage, but not for so long that its seat could expire after the outage."""
         wanted = max(waited * WORK_PER_WAIT, self.term.recovery / 10)
@@ -101,11 +109,6 @@ class Keeper:
     def is_due(self) -> bool:
         term = self.term
         return term.age.elapsed() >= term.due
-
-    def is_overdue(self) -> bool:
-        """Return True if the term has ended, and only a renewal can prevent the loss."""
-        term = self.term
-        return term.age.elapsed() >= term.length and not self.is_excused()
 
     def is_excused(self) -> bool:
         """Return True if nothing but silence has prevented the renewal, and the program has no deadline to keep.

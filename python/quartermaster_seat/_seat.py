@@ -25,8 +25,8 @@ class Seat:
     """Holds a seat of `seat_type` during a `with` block, and renews it in the background.
 
     Entering the block raises `SeatError` if no seat can be had. If the seat is lost later, `check` raises `SeatLost`. So
-    does the end of the block, unless the block has raised an exception itself. Without `issuers` and `on_lost`, a cluster
-    that cannot be reached causes no loss.
+    does the end of the block, unless the block has raised an exception itself. With neither `issuers` nor `on_lost`, a
+    cluster that cannot be reached causes no loss.
 
     Args:
         issuers: Your public keys in PEM format. The seat must then belong to a license that one of them has signed.
