@@ -33,7 +33,15 @@ groups:
       # These two metrics have their own `cluster` label, which Prometheus only renames if the target has one too.
       - record: quartermaster:shards_in_use:ratio
         expr: max by (job, cluster, namespace, service, shard_type) ((label_replace(bdb_shards_used{exported_cluster=""}, "cluster", "", "", "") or bdb_shards_used) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) / (max by (job, cluster, namespace, service, shard_type) ((label_replace(license_shards_limit{exported_cluster=""}, "cluster", "", "", "") or license_shards_limit) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0)
-      # Excludes licenses that are covered by a renewal.
+      # The start of the day, while a live alert about a quota fires. An alert can outlast midnight by one evaluation, so the
+      # day is only taken from a node that still shows the excess.
+      - record: quartermaster:over_quota_alert:day
+        expr: >-
+          max by (job, cluster, namespace, service, stack, pool) (
+            ((quartermaster_pool_used_bytes > quartermaster_pool_quota_bytes or quartermaster_stack_used_bytes > quartermaster_stack_quota_bytes) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) * 0
+            + on (job, cluster, namespace, service, instance) group_left () quartermaster_day_rollover_timestamp_seconds)
+          and on (job, cluster, namespace, service, stack, pool) ALERTS{alertname=~"PoolOverQuota|StackOverQuota",alertstate="firing"}
+      # Excludes licenses that are covered by a renewal, or whose expiry was accepted.
       - record: quartermaster:license_time_left:seconds
         expr: min by (job, cluster, namespace, service, license, stack) (quartermaster_license_expiry_timestamp_seconds and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) - time() unless on (job, cluster, namespace, service, license) (quartermaster_license_covered == 1 and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
       # A license that several sources share counts once.
@@ -76,10 +84,10 @@ groups:
             A license expires within 30 days, and its expiry will reduce a quota, limit or feature. Install a
             [renewal](licenses.md#renew) that starts when the license expires.
 
-            A renewal may also start up to 90 days early. The alert then stays only if the renewal is smaller, or if the use of
-            the last seven days fits only while both licenses count.
+            If the drop is intended, as after a smaller or an early renewal, [accept it](licenses.md#accept-an-expiry):
 
-            The alert resolves as soon as a renewal fully replaces the license. If the reduction is intended, silence the alert.
+                quartermaster license accept-expiry ID
+
             To decide how much to renew, see the [renewal view](statements.md#renewal-view).
       - alert: LicenseExpiresVerySoon
         expr: quartermaster:license_time_left:seconds < 7 * 86400 and quartermaster:license_time_left:seconds > 0
@@ -104,7 +112,7 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#licenseexpired'
           runbook_text: |
             A license has expired and has not been replaced, so pools may start to get warnings. Install a renewal. If the renewal
-            is already installed, or the reduction is intended, remove the expired license with `license remove`.
+            is already installed, or the drop is intended, run `license accept-expiry ID`, or remove the expired license.
       - alert: LimitExceeded
         expr: max by (job, cluster, namespace, service, kind, name) (quartermaster_limit_excess and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0
         for: 5m
@@ -165,6 +173,26 @@ groups:
                 quartermaster pool edit POOL --quota SIZE
 
             To stop a team's logs before its pool exceeds the quota, set up a [budget](../guides/budgets.md).
+      # The series of a stack has no `pool` label. An overage is exported for at most three days after its own.
+      - alert: QuotaWasExceeded
+        expr: >-
+          (max by (job, cluster, namespace, service, stack, pool) (quartermaster_overage_bytes and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
+          unless on (job, cluster, namespace, service, stack, pool) (max_over_time(quartermaster:over_quota_alert:day[5d])
+            >= max by (job, cluster, namespace, service, stack, pool) (quartermaster_overage_day_timestamp_seconds and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)))
+          * on (job, cluster, namespace, service, stack, pool) group_left (owner)
+          (topk by (job, cluster, namespace, service, stack, pool) (1, quartermaster:pool_owner:info) or on (job, cluster, namespace, service, stack, pool) group by (job, cluster, namespace, service, stack, pool) (quartermaster_overage_bytes))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ with $labels.pool }}Pool {{ . }}{{ else }}Stack {{ $labels.stack }}{{ end }} was {{ $value | humanize1024 }}B over its quota on a day that has ended"
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#quotawasexceeded'
+          runbook_text: |
+            Usage was reported after its day had ended, as by a nightly script, and took that day over its quota. The pool's slaves
+            have a warning for it. `status` names the day. Reduce the volume, or raise the quota before it happens again.
+
+                quartermaster usage history --top --pool POOL --day DAY
+
+            This alert does not fire if [PoolOverQuota](#pooloverquota) or [StackOverQuota](#stackoverquota) has fired on that day.
       - alert: PoolWarningsNearLimit
         expr: >-
           ((max by (job, cluster, namespace, service, stack, pool) (quartermaster_pool_warnings and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0) == max by (job, cluster, namespace, service, stack, pool) (quartermaster_pool_warnings_limit and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) - 1)

@@ -3,6 +3,7 @@
 import json
 import multiprocessing
 import os
+import re
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import islice
@@ -18,6 +19,7 @@ from testkit.process import Daemon, run
 from testkit.web import Response
 
 from released import (
+    early_renewals,
     exceptions,
     exits,
     pair,
@@ -45,6 +47,7 @@ SETTLE_SECONDS = 20
 FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
 LOCAL_ITEMS = ("upgrade", "disk_fills_up", "disk_nearly_full", "merges_skipped", "node_overloaded")
 """The items of /attention that describe the unfinished upgrade or this machine, and not a release's data."""
+EXPIRY_DATE = re.compile(r"(expires in \w+|expired \w+ ago) \([-\d]+T[\d:.]+Z\)")
 RECORDED_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 """The cluster time in the first release's recorded responses."""
 LATE_SECONDS = 120
@@ -179,8 +182,13 @@ def response_differences(recorded: questions.Question, response: Response, relea
     old, new = recorded["answer"], parse_body(response)
     if release in exceptions.MISSING_DATA:
         new = without_missing_data(new)
+    if release in exceptions.EARLY_RENEWALS and re.search("/(attention|forecast|messages)", recorded["path"]):
+        new = early_renewals.without_restored_warnings(new)
     if recorded["path"] == "/api/v1/attention" and response.status == 200:
         new["items"] = [item for item in new["items"] if item["kind"] not in LOCAL_ITEMS]
+        if release in exceptions.UNDATED_EXPIRIES:
+            for item in new["items"]:
+                item["text"] = EXPIRY_DATE.sub(r"\1", item["text"])
         if release in exceptions.UNNAMED_SILENCE:
             for item in new["items"]:
                 if item["kind"] == "slave_silent":

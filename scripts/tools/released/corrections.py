@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any, NamedTuple
 
-from released import exceptions, silence
+from released import early_renewals, exceptions, silence
 from released.compare import VARIES
 from released.questions import Question
 from released.versions import Version
@@ -104,6 +104,10 @@ def corrected(recorded: Question, release: Version) -> Question:
         correct_pool_warnings(recorded, release)
     if release in exceptions.PROVISIONAL_NOTE:
         reword_provisional_note(recorded)
+    if release in exceptions.SILENT_POOL:
+        add_silent_pool(recorded, release)
+    if release in exceptions.EARLY_RENEWALS:
+        early_renewals.correct(recorded)
     if release in exceptions.OLD_AGENTS:
         add_old_agents(recorded)
     if release in exceptions.UNKNOWN_REVISION:
@@ -271,6 +275,16 @@ def correct_pool_warnings(recorded: Question, release: Version) -> None:
             items.remove(item)
             place = 0 if release in exceptions.ATTENTION_ORDER else [other["kind"] for other in items].index("slave_silent")
             items.insert(place, item | {"severity": "INFO"})
+
+
+def add_silent_pool(recorded: Question, release: Version) -> None:
+    """Adds the warning about the pool whose only slave had been silent for nine days."""
+    if recorded["path"] != "/api/v1/attention" or recorded["status"] != 200:
+        return
+
+    items = recorded["answer"]["items"]
+    place = 0 if release in exceptions.ATTENTION_ORDER else [item["kind"] for item in items].index("missing_data")
+    items.insert(place, {"severity": "WARN", "kind": "all_slaves_silent", "name": f"auto_generated_pool_{FIRST_STACK}"})
 
 
 def add_old_agents(recorded: Question) -> None:

@@ -39,12 +39,15 @@ UNTRUSTED_LICENSES = Releases((0, 4), (0, 8))
 POOL_WARNINGS = Releases((0, 4), (0, 9))
 PROVISIONAL_NOTE = Releases((0, 7), (0, 9))
 UNNAMED_SILENCE = Releases((0, 4), (0, 7))
+SILENT_POOL = Releases((0, 4), (0, 10))
+EARLY_RENEWALS = Releases((0, 10), (0, 10))
 
 # Parts of responses that are not compared.
 WORDING = Releases((0, 1), (0, 6))
 MISSING_DATA = Releases((0, 4), (0, 6))
 ATTENTION_ORDER = Releases((0, 4), (0, 6))
-APPENDED_COLUMNS = Releases((0, 4), (0, 6))
+APPENDED_COLUMNS = Releases((0, 4), (0, 10))
+UNDATED_EXPIRIES = Releases((0, 4), (0, 10))
 
 # Metrics.
 RENEWED_LICENSE_METRIC = Releases((0, 3), (0, 3))

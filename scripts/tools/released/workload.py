@@ -96,6 +96,8 @@ class Workload:
             borrowed_seats.try_to_end_early(client, f"portable-{self.rounds}")
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 14:
             rules_14.repeat_reports(client, f"repeating-bytes-{self.rounds}", f"repeating-levels-{self.rounds}")
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 15:
+            self.accept_expiry(client)
         client.check()
 
         for node in self.cluster.members:
@@ -152,6 +154,11 @@ class Workload:
         self.revoked.append(client.install(201, f"revoked-{self.rounds}", {"label": f"Revoked {self.rounds}", "quota": "1MB"}))
         for license_id in self.revoked:
             rules_12.revoke_with_key(client, license_id)
+
+    def accept_expiry(self, client: Client) -> None:
+        """Stores an acceptance, so that checkpoints and backups have one."""
+        claims = {"label": f"Lapsing {self.rounds}", "quota": "1MB", "expires": "2099-12-31"}
+        client.call(200, "POST", f"/api/v1/licenses/{client.install(201, f'lapsing-{self.rounds}', claims)}/accept-expiry")
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""

@@ -49,7 +49,7 @@ async fn one_overage_warns_on_its_day_and_the_next() {
 async fn a_violation_that_is_urgent_or_one_warning_away_warns() {
     assert_eq!(warnings(&site_with_overages(&[0, 1, 2], 15).await).await, "");
     assert_eq!(warnings(&site_with_overages(&[0, 1, 2, 3], 15).await).await, "pool_warning_count");
-    assert_eq!(warnings(&site_with_overages(&[0, 10, 20, 28], 29).await).await, "violation_ahead pool_over_quota");
+    assert_eq!(warnings(&site_with_overages(&[0, 10, 20, 28], 29).await).await, "pool_over_quota violation_ahead");
 
     let runaway = site_with_overages(&[0], 1).await;
     runaway.report("a", 110).await;

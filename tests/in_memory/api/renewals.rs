@@ -88,7 +88,7 @@ async fn a_resolved_expiry_does_not_reappear_with_the_next_one() {
     old(&estate).await;
     post(&estate, "licenses", &renewal("100GB", 2, "2026-11-28")).await;
     post(&estate, "licenses", &claims("60GB", 2, "starts = 2027-11-26")).await;
-    estate.at(400 * DAY);
+    estate.at(380 * DAY);
     let dropped = "ended at 2027-11-25T23:59:59.000Z: the quota of stack a dropped from 100 GB to 60 GB";
     assert_eq!(messages(&estate).await, [dropped]);
 }

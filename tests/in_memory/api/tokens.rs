@@ -102,7 +102,10 @@ async fn an_expiring_token_is_named_only_to_users_who_may_list_it() {
     assert_eq!(listed("admin").await, [""; 0]);
     use_token(&estate, &token).await;
     record(&estate).await;
-    assert_eq!(listed("admin").await, ["token_expiring token 1 (ci) of admin is in use and expires in 3d"]);
+    assert_eq!(
+        listed("admin").await,
+        ["token_expiring token 1 (ci) of admin is in use and expires in 3d (2027-11-22T10:00:00.000Z)"]
+    );
     assert_eq!(listed("ann").await, ["token_expiring API tokens in use that expire soon: 1"]);
 
     let deadline = async |user, query: &str| {

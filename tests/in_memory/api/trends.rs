@@ -253,8 +253,8 @@ async fn a_runaway_pool_keeps_its_date_before_it_exceeds_todays_quota() {
         estate.at((day + 1) * DAY);
     }
 
-    // The first report only shows the rate at which the quota will be used up.
-    for bytes in [50, 51] {
+    // The first report leaves a tenth of the quota, which its rate will use up.
+    for bytes in [90, 11] {
         estate.report("a", bytes).await;
         let texts = lines(&estate.get("forecast").await["items"], &["text"]);
         let expected = "Pool web has 2 of 5 warnings, and will be in violation in 2 days, at the end of 2026-11-26, if \

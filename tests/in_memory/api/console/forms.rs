@@ -415,7 +415,7 @@ async fn a_reservation_for_an_unknown_name_has_to_be_confirmed() {
 async fn an_expiry_is_accepted_beside_its_warning_or_with_its_renewal() {
     let desk = Desk::new().await;
     desk.install(json!({"label": "Soon", "quota": "50GB", "expires": "2026-12-10"})).await;
-    let warned = || async { desk.read("messages?category=license_expiring").await["items"][0]["license"].take() };
+    let warned = || async { desk.read("messages?category=license_expiring").await["items"][0]["license"].clone() };
     let id = warned().await.as_str().unwrap().to_owned();
 
     let accept = format!("accept-expiry?name={id}");

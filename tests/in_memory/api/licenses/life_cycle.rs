@@ -87,7 +87,9 @@ async fn check(site: &Site, format: Format, labels: [&str; 3], step: &str, used:
     assert_eq!((gauge("in_use"), gauge("limit")), (used, Some(limit)), "{cell}");
 
     let exceeded = if kind == "quota_bytes" { "stack_over_quota" } else { "limit_exceeded" };
-    assert_eq!(site.attention(exceeded, "text").await.len(), usize::from(used > Some(limit)), "{cell}");
+    // The excess of a stack stays for some days, because nothing is reported after it.
+    let was_exceeded = kind == "quota_bytes" && ["expiry", "renewal"].contains(&step);
+    assert_eq!(site.attention(exceeded, "text").await.len(), usize::from(used > Some(limit) || was_exceeded), "{cell}");
 
     // The vendors' APIs cannot express an unknown use. Nuix shows free seats instead, and Elasticsearch no use at all.
     let shown_use = match format {

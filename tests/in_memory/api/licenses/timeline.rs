@@ -16,7 +16,8 @@ fn seats(count: u64, starts: &str, expires: &str) -> Value {
 }
 
 fn brief(warnings: &[String]) -> String {
-    warnings.join("; ").replace(" 00:00", "").replace("2027-", "").replace(", seats of cad drop from", ":")
+    let texts = warnings.iter().map(|text| if text.contains("accept-expiry") { "a hint" } else { text.as_str() });
+    Vec::from_iter(texts).join("; ").replace(" 00:00", "").replace("2027-", "").replace(", seats of cad drop from", ":")
 }
 
 #[tokio::test]
@@ -70,7 +71,7 @@ async fn each_handover_is_compared_with_the_amount_before_it() {
     let old = (10, TODAY, JUNE_30);
     for (licenses, expected) in [
         (&[(10, TODAY, TODAY)][..], ""),
-        (&[(10, TODAY, TODAY), (10, TODAY, LATER)], ""),
+        (&[(10, TODAY, TODAY), (10, TODAY, LATER)], "a hint"),
         (&[(10, TODAY, TODAY), (4, TODAY, LATER)], "from 2026-11-23: 10 to 4"),
         (&[old, (4, "2027-03-01", "2027-03-01")], ""),
         (&[old, (5, JUNE_30, LATER), (5, JUNE_30, LATER)], ""),

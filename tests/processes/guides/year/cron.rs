@@ -28,8 +28,9 @@ pub(super) fn scripts() -> [(&'static str, String); 3] {
 /// Replaces the ids of licenses and keys, which are random, and the minutes and seconds of the hours in which jobs
 /// run, which depend on the machine's speed.
 pub(super) fn mask(output: &str) -> String {
-    let job_hours =
-        [super::NIGHT, super::EVENING].map(|hour| [format!(" {hour:02}:"), format!(" {hour:02}:xx:")]).concat();
+    let job_hours = [super::NIGHT, super::NOON, super::EVENING]
+        .map(|hour| [format!(" {hour:02}:"), format!(" {hour:02}:xx:")])
+        .concat();
 
     let mut masked = String::new();
     for piece in output.split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {

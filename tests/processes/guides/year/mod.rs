@@ -1,7 +1,7 @@
 //! Takes a real node through the thirteen months of `story.txt`, with the crontab lines of the manual.
 //!
 //! The slaves report on every day, because a statement cannot be exact for a day on which the cluster never ran. The
-//! imports and the check only run on the days that the story names, which are called *visits*. At each visit, the
+//! crontab lines only run on the days that the story names, which are called *visits*. At each visit, the
 //! licensed amounts and the statements are compared with the story's own figures.
 //!
 //! `mails.txt` has every mail that cron sends. `UPDATE=1` rewrites it. Read each changed mail as its recipient: it must
@@ -42,6 +42,8 @@ const SCRIPT_HOST: &str = "db-1";
 
 /// The hour at which the imports and the script run.
 const NIGHT: i8 = 3;
+/// The hour at which the site is set up.
+const NOON: i8 = 12;
 /// The hour at which the other slaves report their day, and the check runs.
 const EVENING: i8 = 22;
 
@@ -55,7 +57,8 @@ fn the_figures_stay_right_and_cron_sends_the_expected_mails() {
     let mut year = Year::begin(&visits[0]);
     for visit in &visits[1..] {
         while year.today.tomorrow().unwrap() < visit.day {
-            year.pass_night();
+            // The crontab line would repeat two more days, which changes nothing here but triples the time.
+            year.pass_night("report_backups yesterday >/dev/null");
             year.pass_day();
         }
         year.visit(visit);
@@ -97,7 +100,7 @@ struct Usage {
 impl Year {
     fn begin(setup: &Visit) -> Year {
         let mut year = Year {
-            site: Site::start(setup.day.at(12, 0, 0, 0)),
+            site: Site::start(setup.day.at(NOON, 0, 0, 0)),
             first_day: setup.day,
             today: setup.day,
             last_backup: Date::ZERO,
@@ -125,7 +128,7 @@ impl Year {
     fn visit(&mut self, visit: &Visit) {
         self.all_mails += &format!("# {} {}\n\n", visit.day, visit.title);
 
-        self.pass_night();
+        self.pass_night(&cron::command(REPORT_PAGE, "report_backups"));
         for vendor in Vendor::ALL {
             let body = self.site.run_job(ADMIN_HOST, &cron::command(IMPORT_PAGE, vendor.example_url()));
             self.mail(&format!("the import from {vendor:?}"), &body);
@@ -152,8 +155,8 @@ impl Year {
         self.follow(&visit.steps);
     }
 
-    /// Begins the next day, and runs the script's cron job.
-    fn pass_night(&mut self) {
+    /// Begins the next day, and runs the script with this command.
+    fn pass_night(&mut self, command: &str) {
         self.today += 1.day();
         self.todays_mails.clear();
         self.check_hourly(0..NIGHT + 1);
@@ -162,7 +165,7 @@ impl Year {
             self.site.renew_token();
         }
 
-        let body = self.site.run_job(SCRIPT_HOST, &cron::command(REPORT_PAGE, "report_backups"));
+        let body = self.site.run_job(SCRIPT_HOST, command);
         self.mail("the script on db-1", &body);
     }
 

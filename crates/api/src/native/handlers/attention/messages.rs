@@ -53,7 +53,8 @@ pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
         let worst = messages.iter().map(to_item).collect();
         items.extend(shortened(category, worst, total, others.remove(&category).unwrap_or_default(), limit));
     }
-    for (category, others) in others {
+    // In reverse, a stack comes before its pools, as it does among the messages.
+    for (category, others) in others.into_iter().rev() {
         items.extend(shortened(category, Vec::new(), 0, others, limit));
     }
     items

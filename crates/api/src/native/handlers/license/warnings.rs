@@ -163,8 +163,7 @@ fn early_renewal_hint(before: &State, after: &State) -> Option<String> {
     let together = renewed.iter().take_while(|license| license.expires == first.expires).take(MAX_ACCEPTED as usize);
     let ids: Vec<String> = together.map(|license| short_id(&hex(&license.id)).to_owned()).collect();
     Some(format!(
-        "license {} counts in addition until {}, and the drop at that time causes a warning; if this is its renewal, run \
-         `{ACCEPT_EXPIRY} {}`",
+        "license {} still expires at {}, and that drop will warn; if you have just renewed it, run `{ACCEPT_EXPIRY} {}`",
         name_and_id(first),
         Zone::named(&after.settings.zone).format(first.expires.into(), "%F %R"),
         ids.join(" ")
