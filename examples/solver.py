@@ -1,6 +1,5 @@
 import signal
 import sys
-import time
 from datetime import date
 
 from quartermaster_seat import Seat, SeatError
@@ -11,7 +10,7 @@ try:
     with Seat("solver", issuers=[KEY], released=date(2027, 3, 1)) as seat:
         for model in sys.argv[1:]:
             seat.check()  # lets a due renewal finish, and raises SeatLost if the seat is lost
-            time.sleep(1)  # stands in for one step of your work
+            sum(range(10_000_000))  # stands in for one step of your work
             print(f"solved {model} for {seat.owner} on the {'GPU' if 'gpu' in seat.features else 'CPU'}")
 except SeatError as error:
     sys.exit(f"error: {error}")

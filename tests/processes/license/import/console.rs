@@ -140,7 +140,8 @@ fn the_console_and_the_nightly_command_leave_each_other_unchanged() {
     let search = elastic(json!({"signature": SECRET}));
     let files: [&dyn Display; 5] = [&splunk_file(), &search, &redis(), &immuta(), &nuix_with_token()];
     let active = elastic(json!({"status": "active"}));
-    let responses: [&dyn Display; 5] = [&volume(100), &active, &redis(), &json!([immuta()]), &json!([nuix()])];
+    let list = splunk_list(&[splunk_as_in_file()]);
+    let responses: [&dyn Display; 5] = [&list, &active, &redis(), &json!([immuta()]), &json!([nuix()])];
 
     let cluster = Cluster::start(1);
     let admin = Session::new(&cluster, 0, ADMIN);

@@ -124,9 +124,9 @@ fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
         assert_eq!(quota_gb(&cluster), 100);
 
         let show = || cluster.command("license show").arg("Web logs").run();
-        show().succeeds().prints("ACCEPTED BY");
+        show().succeeds().prints("Expiry accepted by");
         cluster.command("license accept-expiry --undo").arg("Web logs").run().succeeds();
-        show().succeeds().does_not_print("ACCEPTED BY");
+        show().succeeds().does_not_print("Expiry accepted by");
     }
 }
 
@@ -144,7 +144,7 @@ fn hidden_terms_keep_their_installed_values() {
     let mut version_7 = elastic(json!({"status": "active", "type": "platinum", "max_nodes": 16}));
     version_7["license"].as_object_mut().expect("an object").remove("max_resource_units");
     let stack = json!({"type": "fixed-sourcetype", "sourcetypes": ["itsi_*"], "stack_id": "fixed-sourcetype_0A1B"});
-    let partial: [&dyn Display; 4] = [&nuix(), &immuta(), &version_7, &splunk_list(&[with(splunk(), stack)])];
+    let partial: [&dyn Display; 4] = [&nuix(), &immuta(), &version_7, &splunk_list(&[with(splunk_as_in_file(), stack)])];
     assert_eq!(actions(&import(&cluster, &partial, "")), ["unchanged"; 4].join(" "));
 
     let more: [&dyn Display; 2] =

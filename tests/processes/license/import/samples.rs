@@ -25,6 +25,11 @@ pub(super) fn splunk() -> Value {
     })
 }
 
+/// Lists only the features of [`splunk_file`]. A response with more would replace that file's copy once.
+pub(super) fn splunk_as_in_file() -> Value {
+    with(splunk(), json!({"features": ["Auth", "LocalSearch"]}))
+}
+
 pub(super) fn splunk_list(licenses: &[Value]) -> Value {
     let entries = licenses.iter().map(|content| json!({"name": content["license_hash"], "content": content}));
     json!({"entry": Value::from_iter(entries), "paging": {"total": licenses.len(), "offset": 0}, "messages": []})
