@@ -4,10 +4,17 @@ use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{ExpiringLicense, Page};
 use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_presentation::fields::pointer;
 
 use crate::accounting::renewal::license_rows;
-use crate::print::{grid, plain};
+use crate::print::{Field, Kind, grid, plain};
 use crate::{Context, Failure, Response, labels};
+
+const CSV_COLUMNS: &[Field] = &[
+    ("ID", pointer!(ExpiringLicense.id), Kind::Plain),
+    ("LABEL", pointer!(ExpiringLicense.label), Kind::Plain),
+    ("EXPIRES", pointer!(ExpiringLicense.expires), Kind::Time),
+];
 
 #[derive(Debug, Args)]
 pub(crate) struct AcceptExpiry {
@@ -30,7 +37,15 @@ impl AcceptExpiry {
 
         let mut ids = Vec::new();
         for name in self.ids {
-            ids.push(labels::license(&client, name).await?);
+            // A label can contain a comma, so a name is a list only if no license has all of it.
+            let id = labels::license(&client, name).await?;
+            if !id.contains(',') {
+                ids.push(id);
+                continue;
+            }
+            for part in id.split(',') {
+                ids.push(labels::license(&client, part.to_owned()).await?);
+            }
         }
 
         let is_dry_run = context.client.is_dry_run();
@@ -42,7 +57,11 @@ impl AcceptExpiry {
         }
 
         let page = Response::<Page<ExpiringLicense>>::to(Request::accept_expiry(&ids), &client).await?;
-        context.out.either(&page.json, || table(&page.items))?;
+        if context.out.is_csv() {
+            context.out.list(&page.json, CSV_COLUMNS)?;
+        } else {
+            context.out.either(&page.json, || table(&page.items))?;
+        }
         let verb = if is_dry_run { "would accept" } else { "accepted" };
         for license in &page.items {
             context.out.say(&format!("{verb} the expiry of {}", plain(license.name())));

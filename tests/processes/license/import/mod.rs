@@ -127,6 +127,9 @@ fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
         show().succeeds().prints("Expiry accepted by");
         cluster.command("license accept-expiry --undo").arg("Web logs").run().succeeds();
         show().succeeds().does_not_print("Expiry accepted by");
+
+        let list = cluster.command("license accept-expiry -o csv").arg("Web logs,Web logs").run();
+        list.succeeds().prints(",Web logs,2090-01-01T");
     }
 }
 
