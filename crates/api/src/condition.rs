@@ -39,7 +39,7 @@ impl Response {
 }
 
 /// Wraps a command in the precondition from the request's headers, if there is one.
-pub(super) fn conditional(head: &Head, rules: u32, command: Command) -> Result<Command, ApiError> {
+pub(super) fn conditional(head: &Head, rules: Rules, command: Command) -> Result<Command, ApiError> {
     let Some(condition) = condition(head)? else { return Ok(command) };
     if !rules.has_etags() {
         return Err(needs_upgrade("a conditional request").into());

@@ -122,10 +122,11 @@ pub(super) fn with_notice(message: &str, notice: &str) -> String {
 }
 
 /// Returns true if the request is known to have changed nothing.
-fn surely_not_done(error: &ApiError) -> bool {
+pub(crate) fn surely_not_done(head: &Head, error: &ApiError) -> bool {
     match error {
         ApiError::TooLate { write } => !write,
-        ApiError::Unavailable(unavailable) => unavailable.surely_not_done(),
+        // A request that has a record was decided, even if a later step failed without proposing anything.
+        ApiError::Unavailable(unavailable) => unavailable.surely_not_done() && head.record.get().is_none(),
         ApiError::BadRequest(_)
         | ApiError::AuthError(_)
         | ApiError::Refused(_)
@@ -141,13 +142,14 @@ pub fn finish_error_response(head: &Head, error: &ApiError, mut response: Respon
     if !response.status.is_server_error() {
         return response;
     }
+    let write = if surely_not_done(head, error) { "not-done" } else { "unknown" };
     if let ApiError::Unavailable(Unavailable::Overloaded { retry_after_s }) = error {
         response.headers.retain(|(name, _)| name != "retry-after");
         // There may be thousands of these each second, so the node logs a summary instead.
         return response
             .with("retry-after", &retry_after_s.to_string())
             .with("connection", "close")
-            .with("quartermaster-write", "not-done");
+            .with("quartermaster-write", write);
     }
 
     // Every request fails during an outage, which would bury the lines about its cause. The node logs its start and end.
@@ -157,5 +159,5 @@ pub fn finish_error_response(head: &Head, error: &ApiError, mut response: Respon
         let path = head.display_path();
         tracing::error!(request, %path, status, ?error, "request failed");
     }
-    response.with("quartermaster-write", if surely_not_done(error) { "not-done" } else { "unknown" })
+    response.with("quartermaster-write", write)
 }

@@ -87,7 +87,7 @@ pub async fn make_token(
     // A dry run stores nothing, so its token would not work.
     let token = if head.dry_run { String::new() } else { token };
     let created =
-        created.ok_or_else(|| Unavailable::NotServing("cannot replace the original request's token".to_owned()))?;
+        created.ok_or_else(|| Unavailable::ResultLost("cannot replace the original request's token".to_owned()))?;
     Ok((token, created))
 }
 

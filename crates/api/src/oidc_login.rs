@@ -12,7 +12,6 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_replica::{Consistency, View, needs_upgrade};

@@ -11,7 +11,6 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::outlook;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::RULES_6;
 use quartermaster_core::domain::time::{Moment, NEVER};
@@ -173,7 +172,7 @@ impl Call {
         }
 
         // `submit` has dropped the command, so decode it from the proposed bytes, which the reply keeps.
-        let command = first.command().map_err(|error| Unavailable::NotServing(error.to_string()))?;
+        let command = first.command().map_err(|error| Unavailable::ResultLost(error.to_string()))?;
         submit(&self.cx, &self.head, &caller.actor, key, &command).await
     }
 }
@@ -277,7 +276,7 @@ fn check_outcome(reply: Reply) -> Result<Reply, ApiError> {
         Outcome::Done(_) | Outcome::Counted(_) => Ok(reply),
         Outcome::Refused(refusal) => Err(ApiError::Refused(refusal.clone())),
         Outcome::Repeated { seq } => {
-            Err(Unavailable::NotServing(format!("cannot read record {seq}, which contains the result of this request"))
+            Err(Unavailable::ResultLost(format!("cannot read record {seq}, which contains the result of this request"))
                 .into())
         }
     }

@@ -56,7 +56,7 @@ pub enum Kind {
     /// A list or an object, formatted as the number of its entries.
     Count,
     /// A list, formatted in full if it is short and as the number of its entries otherwise.
-    InlineVec,
+    Few,
     /// Multi-line text that users copy, such as a PEM key.
     Lines,
     /// A pool's gate, formatted as a phrase such as `closed until …`.
@@ -76,7 +76,7 @@ pub(super) const ITEMS: &str = {
 /// Number of hex digits that a truncated hash keeps.
 const HASH_DIGITS: usize = 12;
 
-/// Maximum length of a list that [`Kind::InlineVec`] formats in full.
+/// Maximum length of a list that [`Kind::Few`] formats in full.
 const MAX_INLINE_BYTES: usize = 40;
 
 /// Writes data to standard output in the chosen format.
@@ -229,7 +229,7 @@ pub fn cell(value: Option<&Value>, kind: Kind) -> String {
         (Kind::Bytes, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), quantity::human),
         (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
         (Kind::Wait, Value::Number(number)) => duration::rough(number.as_u64().unwrap_or_default() / 1_000),
-        (Kind::InlineVec, Value::Array(items)) => {
+        (Kind::Few, Value::Array(items)) => {
             let text = cell(Some(value), Kind::Plain);
             if items.len() == 1 || text.len() <= MAX_INLINE_BYTES { text } else { format!("{} total", items.len()) }
         }

@@ -67,7 +67,7 @@ pub(crate) async fn slave_names(client: &Client, names: &[String]) {
     }
 
     if let Some(pattern) = names.iter().find(|name| *name != "*" && name.ends_with('*'))
-        && client.cluster().await.is_ok_and(|cluster| !cluster.rules.has_slave_patterns())
+        && client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).has_slave_patterns())
     {
         warn(&format!(
             "`{pattern}` matches only a slave with exactly that name; run `quartermaster cluster upgrade`, then enter \

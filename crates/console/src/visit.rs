@@ -11,6 +11,7 @@ use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
@@ -38,7 +39,7 @@ pub(super) struct Visit {
     record: Option<String>,
     cluster: String,
     /// The version of the cluster's logic, which an upgrade raises. It determines which features are available.
-    pub(super) rules: u32,
+    pub(super) rules: Rules,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
 }

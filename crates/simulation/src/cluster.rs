@@ -19,6 +19,7 @@ use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_replica::Replica;
@@ -51,7 +52,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Creates a cluster with this rules version, whose clock is at [`START`].
-    pub fn new(rules: u32) -> Arc<Cluster> {
+    pub fn new(rules: Rules) -> Arc<Cluster> {
         let replica = Arc::new(InMemory::new(stamp(START)));
         replica.submit(system(), None, world::init());
         replica.submit(system(), None, Command::UpgradeRules { rules });

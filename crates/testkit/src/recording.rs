@@ -13,6 +13,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 
 /// The reason for a difference in the journal's numbers or digests that comes from the record of the upgrade itself.
@@ -36,11 +37,11 @@ pub struct Playback {
 
 /// Checks every recording in a directory, and returns what is wrong with them. `play` runs the text of a recording
 /// against a new cluster under the given rules.
-pub fn check_directory(directory: &Path, play: impl Fn(u32, &str) -> Playback) -> Vec<String> {
+pub fn check_directory(directory: &Path, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
     check_or_update(directory, std::env::var_os("UPDATE").is_some(), play)
 }
 
-fn check_or_update(directory: &Path, is_update: bool, play: impl Fn(u32, &str) -> Playback) -> Vec<String> {
+fn check_or_update(directory: &Path, is_update: bool, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
     let entries = fs::read_dir(directory).expect("cannot list the recordings");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("cannot list the recordings").path()).collect();
     paths.sort();
@@ -60,7 +61,7 @@ fn check_or_update(directory: &Path, is_update: bool, play: impl Fn(u32, &str) -
     problems
 }
 
-fn check_recording(path: &Path, is_update: bool, play: impl Fn(u32, &str) -> Playback) -> Vec<String> {
+fn check_recording(path: &Path, is_update: bool, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
     let expected = fs::read_to_string(path).expect("cannot read the recording");
     let (rules, runs_twice) = match expected.lines().find_map(|line| line.strip_prefix("# rules: ")) {
         None => (NEWEST_RULES, false),
@@ -152,7 +153,7 @@ mod tests {
     const EXPLAINED: &str = "# response 2: has_etags\nchanged\n---\nold\n===\n";
 
     /// Each line is a request, and only the response to `changed` depends on the rules.
-    fn play(rules: u32, text: &str) -> Playback {
+    fn play(rules: Rules, text: &str) -> Playback {
         let exchange = |request: &str| {
             let response = if request == "changed" && rules == FIRST_RULES { "old\n" } else { "new\n" };
             Exchange { request: request.to_owned(), response: response.to_owned() }

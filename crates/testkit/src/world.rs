@@ -16,6 +16,7 @@ use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key
 use quartermaster_core::domain::license::term::LevelLimit;
 use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Term};
 use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent, SourceLicense};
@@ -27,6 +28,13 @@ use smallvec::smallvec;
 pub const DAY_MS: u64 = 24 * 3_600_000;
 /// Noon of some day.
 pub const START: u64 = 20_779 * DAY_MS + DAY_MS / 2;
+/// The rules of a later release, which this build does not support.
+pub const NEXT_RULES: Rules = Rules::new(NEWEST_RULES.number() + 1);
+
+/// Returns each version from `first` to the newest.
+pub fn rules_since(first: Rules) -> Vec<Rules> {
+    (first.number()..=NEWEST_RULES.number()).map(Rules::new).collect()
+}
 
 /// Returns the stamp of a moment, where every day has 24 hours.
 pub fn stamp(ms: u64) -> Stamp {
@@ -78,7 +86,7 @@ impl World {
     }
 
     /// Like [`World::new`], for a test whose subject is a certain rules version.
-    pub fn under(rules: u32) -> World {
+    pub fn under(rules: Rules) -> World {
         let mut world = World::empty();
         world.run(system(), init());
         if rules != FIRST_RULES {
@@ -96,7 +104,7 @@ impl World {
     }
 
     /// Like [`World::licensed`], for a test whose subject is a certain rules version.
-    pub fn licensed_under(rules: u32, bytes: u64) -> World {
+    pub fn licensed_under(rules: Rules, bytes: u64) -> World {
         let mut world = World::under(rules);
         let outcome = world
             .run(world.admin(), Command::InstallLicense { license: Box::new(license("main", bytes)), replaced: None });

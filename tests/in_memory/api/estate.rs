@@ -6,6 +6,7 @@ use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::world::{issuer, license, system};
 use serde_json::{Value, json};
@@ -29,7 +30,7 @@ impl Estate {
     }
 
     /// Like [`Estate::new`], for a test whose subject is a certain rules version.
-    pub(super) fn under(rules: u32) -> Estate {
+    pub(super) fn under(rules: Rules) -> Estate {
         let estate = Estate::of(Cluster::under(rules));
         estate.run(Command::TrustKey(issuer()));
         estate.install(license("main", 1_000));

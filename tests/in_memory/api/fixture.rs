@@ -15,6 +15,7 @@ use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
 use quartermaster_replica::Replica;
@@ -59,7 +60,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::new`], for a test whose subject is a certain rules version.
-    pub(crate) fn under(rules: u32) -> Cluster {
+    pub(crate) fn under(rules: Rules) -> Cluster {
         let in_memory = Arc::new(InMemory::new(stamp(BEGIN)));
         let init = InitCluster {
             cluster_id: "0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10".into(),

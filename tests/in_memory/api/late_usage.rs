@@ -2,6 +2,7 @@
 
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, RULES_10};
 use serde_json::{Value, json};
 
@@ -22,7 +23,7 @@ async fn after_holiday() -> Estate {
     after_holiday_under(NEWEST_RULES).await
 }
 
-async fn after_holiday_under(rules: u32) -> Estate {
+async fn after_holiday_under(rules: Rules) -> Estate {
     let estate = Estate::under(rules);
     estate.pool("web", 100, "web@*").await;
     estate.ask(200, "POST usage", report(1, START, 10)).await;

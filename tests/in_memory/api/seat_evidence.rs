@@ -2,7 +2,9 @@
 
 use hyper::HeaderMap;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::state::{RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_testkit::world::seats;
 use quartermaster_types::api::Seat;
 use serde_json::{Value, json};
@@ -105,7 +107,7 @@ async fn a_refused_job_keeps_its_place_and_a_successful_one_does_not() {
     assert_eq!(states(&estate).await, ["b waiting", "c waiting", "a waiting"]);
 }
 
-async fn bound_under(rules: u32, issued: u64) -> Estate {
+async fn bound_under(rules: Rules, issued: u64) -> Estate {
     let estate = Estate::under(rules);
     bind(&estate, 200, "sim", 0).await;
     read(&estate, issued, 0, &[]).await;
@@ -114,7 +116,7 @@ async fn bound_under(rules: u32, issued: u64) -> Estate {
 
 #[tokio::test]
 async fn only_rules_9_pass_a_seat_on_after_a_success_or_a_release() {
-    for (rules, expected) in [(9, "held"), (10, "waiting")] {
+    for (rules, expected) in [(RULES_9, "held"), (RULES_10, "waiting")] {
         let estate = bound_under(rules, 1).await;
         let first = take(&estate, 201, "a", 1).await;
         let second = take(&estate, 202, "b", 1).await;
@@ -146,7 +148,7 @@ async fn the_example_of_the_assessment_has_five_free_seats() {
 
 #[tokio::test]
 async fn a_job_that_does_not_wait_gets_the_withheld_seats_that_the_queue_leaves_over() {
-    for (rules, status) in [(10, 409), (11, 201)] {
+    for (rules, status) in [(RULES_10, 409), (RULES_11, 201)] {
         let estate = bound_under(rules, 10).await;
         let short = take(&estate, 201, "short", 1).await;
         finish(&estate, &short, None).await;
@@ -189,7 +191,7 @@ async fn only_the_reading_that_starts_a_waiting_job_says_so() {
 
 #[tokio::test]
 async fn since_rules_12_the_history_omits_unused_requests_and_cancelled_jobs() {
-    for (rules, expected) in [(11, "2 4 1 3"), (12, "1 2 0 1")] {
+    for (rules, expected) in [(RULES_11, "2 4 1 3"), (RULES_12, "1 2 0 1")] {
         let estate = bound_under(rules, 1).await;
         let granted = take(&estate, 201, "a", 1).await;
         let served = take(&estate, 202, "b", 1).await;
@@ -268,7 +270,7 @@ async fn an_unused_seat_is_not_passed_on_after_a_lost_race() {
 
 #[tokio::test]
 async fn an_unused_licensed_seat_keeps_its_place_under_rules_11_unless_it_was_borrowed() {
-    for (rules, is_borrowed, position) in [(10, false, 2), (11, false, 1), (11, true, 2)] {
+    for (rules, is_borrowed, position) in [(RULES_10, false, 2), (RULES_11, false, 1), (RULES_11, true, 2)] {
         let estate = bound_under(rules, 1).await;
         estate.install(seats("cad", "cad", 1, 0));
         estate.ask(200, "PATCH seats/cad", json!({"borrow_seats": 1})).await;
@@ -286,7 +288,7 @@ async fn an_unused_licensed_seat_keeps_its_place_under_rules_11_unless_it_was_bo
 
         let again = estate.ask(202, "POST sessions", request("a")).await;
         assert_eq!(again["position"], position, "rules {rules}");
-        assert_eq!(again["keeps_places"] == true, rules == 11);
+        assert_eq!(again["keeps_places"] == true, rules == RULES_11);
     }
 }
 
@@ -309,9 +311,9 @@ async fn lease_minutes(estate: &Estate, seat_type: &str, asks_for_short: bool) -
 
 #[tokio::test]
 async fn a_short_lease_only_replaces_the_default_of_a_bound_type_on_request() {
-    assert_eq!(lease_minutes(&bound_under(9, 9).await, "sim", true).await, 15);
+    assert_eq!(lease_minutes(&bound_under(RULES_9, 9).await, "sim", true).await, 15);
 
-    let estate = bound_under(10, 9).await;
+    let estate = bound_under(RULES_10, 9).await;
     estate.install(seats("cad", "cad", 1, 0));
     assert_eq!(lease_minutes(&estate, "sim", true).await, 2);
     assert_eq!(lease_minutes(&estate, "sim", false).await, 15);

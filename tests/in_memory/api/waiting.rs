@@ -6,6 +6,7 @@ use quartermaster_core::domain::account::oidc::sign_in::{Holder, SignIn};
 use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, TrustRule};
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8};
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ use super::fixture::PASSWORD;
 use super::tokens::ask;
 
 /// Returns an estate with the user `ann`, in which session 1 holds the only seat.
-async fn busy_estate(rules: u32) -> Estate {
+async fn busy_estate(rules: Rules) -> Estate {
     let estate = Estate::under(rules);
     estate.install(seats("seats", "sim", 1, 0));
     estate.ask(200, "PATCH seats/sim", json!({"lease_ms": DAY, "place_ms": DAY})).await;

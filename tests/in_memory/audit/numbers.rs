@@ -12,7 +12,7 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::{Binding, Holders};
 use quartermaster_core::domain::source::{Description, Meter, Reading, SourceCommand};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::day;
 use quartermaster_presentation::audit::report::{Scope, verify};
@@ -173,7 +173,7 @@ fn a_license_within_an_outage_is_listed_for_its_own_days() {
 
 #[test]
 fn an_upgrade_preserves_late_reports_from_the_first_rules() {
-    for between in [5, 6] {
+    for between in [FIRST_RULES, RULES_6] {
         let mut world = World::licensed_under(FIRST_RULES, 100);
         let scope = world.everything();
         world.uses("S1", 90, 0);

@@ -7,7 +7,8 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license;
 use quartermaster_core::domain::license::{Format, Term};
 use quartermaster_core::domain::name::Map;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{issuer, signed};
 
@@ -23,7 +24,7 @@ const NOON: u64 = BEGIN + 2 * HOUR;
 const LATER: u64 = MIDNIGHT + 300 * DAY;
 
 /// Uses licenses with these amounts, starts and expiries, first for bytes and then for seats.
-fn licensed(rules: u32, licenses: &[(u64, u64, u64)]) -> Pair {
+fn licensed(rules: Rules, licenses: &[(u64, u64, u64)]) -> Pair {
     let mut pair = Pair::new(rules);
     for stack in ["enterprise", SEATS] {
         for &(amount, starts, expires) in licenses {
@@ -41,7 +42,7 @@ async fn agreed(pair: &mut Pair) -> BTreeMap<String, String> {
 
 /// The report after a history on which the model finds fault with rules 6, and none with the newest.
 async fn mended(licenses: &[(u64, u64, u64)], history: impl AsyncFn(&mut Pair)) -> BTreeMap<String, String> {
-    let [mut old, mut new] = [6, NEWEST_RULES].map(|rules| licensed(rules, licenses));
+    let [mut old, mut new] = [RULES_6, NEWEST_RULES].map(|rules| licensed(rules, licenses));
     history(&mut old).await;
     old.finish().await;
     assert!(!old.differences.is_empty());
@@ -146,7 +147,7 @@ async fn removing_or_distrusting_a_license_matters_only_before_its_expiry() {
 #[tokio::test]
 async fn a_license_from_before_the_upgrade_covers_its_last_day() {
     for upgraded in [NOON, MIDNIGHT - 700] {
-        let mut pair = licensed(6, &[(100, 0, MIDNIGHT - 1_000)]);
+        let mut pair = licensed(RULES_6, &[(100, 0, MIDNIGHT - 1_000)]);
         pair.report("S1", BEGIN, 50);
         pair.pass(upgraded, false, None).await;
         pair.cluster.upgrade();

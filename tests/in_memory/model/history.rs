@@ -1,5 +1,8 @@
 //! Seeded histories of 400 days that favour the edges.
 
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::RULES_8;
+
 use super::pair::{Pair, USERS};
 use super::reference::{DAY, HOUR, License, SEATS};
 use super::true_up::STACKS;
@@ -45,7 +48,7 @@ impl Dice {
 }
 
 /// Plays a history in these zones, and compares the views on the way.
-pub(super) async fn play(seed: u64, rules: u32, zones: &[&str]) -> Pair {
+pub(super) async fn play(seed: u64, rules: Rules, zones: &[&str]) -> Pair {
     let (mut pair, dice) = (Pair::new(rules), &mut Dice(seed));
     pair.set_zone(dice.pick(zones));
     [STACKS[0], SEATS].into_iter().for_each(|stack| buy(&mut pair, dice, stack, BEGIN));
@@ -61,7 +64,7 @@ pub(super) async fn play(seed: u64, rules: u32, zones: &[&str]) -> Pair {
                 40..48 => report_late(&mut pair, dice),
                 48..76 => use_seats(&mut pair, dice),
                 76..94 => change_licenses(&mut pair, dice),
-                94..99 => change_pools(&mut pair, dice, if rules >= 8 { &MEMBERS } else { &SLAVES[..2] }),
+                94..99 => change_pools(&mut pair, dice, if rules >= RULES_8 { &MEMBERS } else { &SLAVES[..2] }),
                 _ => pair.set_zone(dice.pick(zones)),
             }
         }

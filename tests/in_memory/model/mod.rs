@@ -11,7 +11,7 @@ mod views;
 mod warnings;
 
 use history::{ZONES, play};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
 use quartermaster_testkit::seeds;
 use reference::SEATS;
 use true_up::rows;
@@ -33,7 +33,7 @@ async fn every_view_agrees_with_the_model() {
 async fn the_model_finds_the_faults_of_rules_6_in_every_view_and_the_report_lists_their_days() {
     let mut views = std::collections::BTreeSet::new();
     for seed in 1..=3 {
-        let mut pair = play(seed, 6, &["UTC"]).await;
+        let mut pair = play(seed, RULES_6, &["UTC"]).await;
         let (report, model) = (pair.finish().await, &pair.model);
         let mut wronged = Vec::new();
         for (file, columns) in [("stack-days.csv", "day stack quota_bytes"), ("seat-days.csv", "day type seats")] {

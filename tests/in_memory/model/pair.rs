@@ -15,10 +15,11 @@ use quartermaster_core::domain::license;
 use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::state::{RULES_11, RULES_14, RULES_15, State};
 use quartermaster_core::domain::time::{Calendar, Moment, Stamp};
 use quartermaster_presentation::audit::report::verify;
 use quartermaster_replica::{Replica, next_calendar};
@@ -53,15 +54,15 @@ pub(super) fn license_id(index: usize) -> license::LicenseId {
 
 impl Pair {
     /// In UTC, at 10:00 on 22 November 2026.
-    pub(super) fn new(rules: u32) -> Pair {
+    pub(super) fn new(rules: Rules) -> Pair {
         let (Cluster { in_memory, .. }, keys) =
             (Cluster::under(rules), Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100));
         let mut context = Context::new(Replica::InMemory(in_memory.clone()), Limits::default());
         context.signer = Some(CurrentSigner::new(Arc::new(keys.signer)));
         let cluster = Cluster { in_memory, context: Arc::new(context) };
         let mut model = Model::new(BEGIN);
-        model.awaits_renewals = rules >= 11;
-        model.has_rules_15 = rules >= 15;
+        model.awaits_renewals = rules >= RULES_11;
+        model.has_rules_15 = rules >= RULES_15;
         let pair = Pair {
             cluster,
             model,
@@ -198,10 +199,10 @@ impl Pair {
     }
 
     /// Sends new usage under a sequence number that has been counted. Only older rules take that for a sign of life.
-    pub(super) fn repeat_report(&mut self, rules: u32) {
+    pub(super) fn repeat_report(&mut self, rules: Rules) {
         let Some((slave, sequence)) = self.last_counted else { return };
         assert!(self.accepts("admin", Command::ReportUsage { reports: [world::report(slave, sequence, 7)].into() }));
-        if rules < 14 {
+        if rules < RULES_14 {
             self.last_reports.insert(slave, self.model.now);
         }
     }

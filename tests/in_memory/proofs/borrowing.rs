@@ -1,6 +1,7 @@
 //! What the APIs say about a borrowed seat of a site-bound license.
 
 use hyper::HeaderMap;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_13};
 use quartermaster_types::api::WARNING_HEADER;
@@ -15,7 +16,7 @@ struct Holder {
 }
 
 impl Holder {
-    fn new(rules: u32) -> Holder {
+    fn new(rules: Rules) -> Holder {
         let customer = Customer::new(rules);
         customer.install(&customer.signed(1, 0, &json!({}))).expect("installed");
         customer.allow_borrows(DAY);

@@ -4,6 +4,7 @@ use quartermaster::client::Expected;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster_testkit::require;
@@ -29,7 +30,7 @@ fn expires(ms: u64) -> Value {
 
 impl Site {
     /// Installs licenses with the given seats, workers and claims.
-    fn new(rules: u32, licenses: &[(u64, u64, Value)]) -> Site {
+    fn new(rules: Rules, licenses: &[(u64, u64, Value)]) -> Site {
         let site = Site { customer: Customer::new(rules), verifiers: Verifiers::start(), released: NEW };
         licenses.iter().for_each(|(seats, workers, claims)| site.add(*seats, *workers, claims));
         site.customer.allow_borrows(DAY);

@@ -12,6 +12,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::{Format, LicenseId};
 use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::State;
@@ -66,7 +67,7 @@ pub(super) struct Customer {
 }
 
 impl Customer {
-    pub(super) fn new(rules: u32) -> Customer {
+    pub(super) fn new(rules: Rules) -> Customer {
         let Cluster { in_memory, .. } = Cluster::under(rules);
         let keys = Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100);
         let mut context = Context::new(Replica::InMemory(in_memory.clone()), Limits::default());
@@ -80,7 +81,7 @@ impl Customer {
         customer
     }
 
-    pub(super) fn adopt(&self, rules: u32) {
+    pub(super) fn adopt(&self, rules: Rules) {
         self.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules });
     }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster::client::{Expected, Verified};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::LicenseId;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::{RULES_8, RULES_14};
 use quartermaster_types::duration::millis;
@@ -55,7 +56,7 @@ struct History<'a> {
 }
 
 /// Plays a history. Returns what was exceeded, and when for the first time.
-pub(super) async fn play(seed: u64, rules: u32, verifiers: &mut Verifiers) -> BTreeMap<&'static str, String> {
+pub(super) async fn play(seed: u64, rules: Rules, verifiers: &mut Verifiers) -> BTreeMap<&'static str, String> {
     let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
     let (released, has_workers) = (dice.pick(&[OLD, NEW]), !dice.one_in(4));
     let (customer, issues, documents, accepted) = (Customer::new(rules), Vec::new(), Vec::new(), Vec::new());

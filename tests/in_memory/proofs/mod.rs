@@ -9,12 +9,13 @@ mod verifiers;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_13};
 use quartermaster_testkit::{require, seeds};
 use verifiers::Verifiers;
 
 /// Plays a history for each seed, and checks that its valid proofs stay within the licenses.
-async fn check_histories(seeds: Range<u64>, rules: u32, mut verifiers: Verifiers) {
+async fn check_histories(seeds: Range<u64>, rules: Rules, mut verifiers: Verifiers) {
     let mut failures = Vec::new();
     for seed in seeds.clone() {
         let excess = history::play(seed, rules, &mut verifiers).await;

@@ -5,8 +5,10 @@ use std::path::Path;
 
 use quartermaster_api::backup;
 use quartermaster_api::backup::Head;
-use quartermaster_core::domain::state::{NEWEST_RULES, State};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, State};
 use quartermaster_system::identity::{ClusterCa, NodeIdentity, Signer};
+use quartermaster_testkit::world::NEXT_RULES;
 use quartermaster_testkit::{MockServer, Output, Reaction, temp_dir};
 
 use crate::harness::node::quartermaster;
@@ -15,7 +17,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DATABASE: &[u8] = b"a format of the future";
 
 /// Returns a correctly signed backup of a database that this build cannot load.
-fn unloadable_backup(version: &str, rules: u32) -> Vec<u8> {
+fn unloadable_backup(version: &str, rules: Rules) -> Vec<u8> {
     let ca = ClusterCa::create("c-1").expect("a CA");
     let identity = NodeIdentity {
         ca: ca.certificate().to_owned(),
@@ -39,7 +41,7 @@ fn save(folder: &Path, backup: &[u8]) -> Output {
 
 #[test]
 fn a_backup_from_a_newer_cluster_is_kept_with_a_warning() {
-    for (version, rules) in [(VERSION, NEWEST_RULES + 1), ("0.100.0-rc.1", NEWEST_RULES)] {
+    for (version, rules) in [(VERSION, NEXT_RULES), ("0.100.0-rc.1", NEWEST_RULES)] {
         let folder = temp_dir();
         let backup = unloadable_backup(version, rules);
 
@@ -55,11 +57,11 @@ fn a_backup_from_a_newer_cluster_is_kept_with_a_warning() {
 
 #[test]
 fn a_damaged_backup_is_not_kept() {
-    let mut modified = unloadable_backup("9.0.0", NEWEST_RULES + 1);
+    let mut modified = unloadable_backup("9.0.0", NEXT_RULES);
     let position = memchr::memmem::find(&modified, DATABASE).unwrap();
     modified[position] ^= 1;
 
-    for backup in [modified, unloadable_backup(VERSION, NEWEST_RULES), unloadable_backup("0.5.0", 9)] {
+    for backup in [modified, unloadable_backup(VERSION, NEWEST_RULES), unloadable_backup("0.5.0", RULES_9)] {
         let folder = temp_dir();
         save(folder.path(), &backup).exits(6);
         assert!(!folder.path().join("saved").exists());

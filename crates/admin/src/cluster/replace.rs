@@ -65,7 +65,7 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
 
 /// Returns false if the responding node is older than 0.7, and so omits the former members.
 fn lists_former_members(cluster: &Cluster) -> bool {
-    cluster.members.iter().any(|member| member.id == cluster.node && member.newest_rules >= Some(RULES_11))
+    cluster.members.iter().any(|member| member.id == cluster.node && member.newest_rules >= Some(RULES_11.number()))
 }
 
 /// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
@@ -121,7 +121,7 @@ mod tests {
             ("n1", [None, Some(8090)], "https://n1.example:7000 [fd00::1]:8090"),
             ("n2.example", [None, None], "https://n2.example:9000 n2.example:9001"),
         ] {
-            assert_eq!(addresses(&cluster(RULES_11), host, ports), expected);
+            assert_eq!(addresses(&cluster(RULES_11.number()), host, ports), expected);
         }
     }
 
@@ -135,14 +135,14 @@ mod tests {
             ),
             ("n2.exmaple", "run `quartermaster cluster prepare n2.exmaple`"),
         ] {
-            let error = addresses(&cluster(RULES_11), host, [None, None]);
+            let error = addresses(&cluster(RULES_11.number()), host, [None, None]);
             assert!(error.starts_with("error: ") && error.contains(expected), "{error}");
         }
     }
 
     #[test]
     fn a_host_means_the_member_that_has_taken_over_the_address_of_a_former_one() {
-        let mut cluster = cluster(RULES_11);
+        let mut cluster = cluster(RULES_11.number());
         cluster.members[0].peer = "n2.example:9001".into();
         assert_eq!(addresses(&cluster, "n2.example", [None, None]), "https://n1.example:7000 n2.example:9001");
 

@@ -8,6 +8,7 @@ use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::gate::agent::MAX_PROBLEM_CHARS;
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::projection::source::one_line;
 use quartermaster_types::api::AgentCheckIn;
 use tokio::time::{Instant, sleep};
@@ -31,7 +32,7 @@ pub(super) fn identity(config: &AgentConfig, id: &str) -> AgentCheckIn {
     }
     // The `host` setting can be any text, but a check-in needs a valid name. The agent's id stands in for an invalid
     // one.
-    let host = if check_new_name(NEWEST_RULES, "host", &config.host).is_ok() { &config.host } else { id };
+    let host = if check_new_name(NEWEST_RULES, Word::HOST, &config.host).is_ok() { &config.host } else { id };
     AgentCheckIn { host: host.to_owned(), id: id.to_owned(), ephemeral: config.ephemeral, ..AgentCheckIn::default() }
 }
 

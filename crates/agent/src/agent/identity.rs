@@ -11,6 +11,7 @@ use std::time::Duration;
 use quartermaster_client::{Client, ClientError, Reports};
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_types::api::{HostMatch, MAX_HEADROOM_SLAVES, SlaveIdentity};
 use tokio::time::timeout;
 
@@ -69,7 +70,7 @@ pub(super) fn open_meter(config: &AgentConfig) -> Result<(Meter, String), AgentE
 fn names_a_machine(host: &str) -> bool {
     let short = host.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let is_placeholder = matches!(short.as_str(), "localhost" | "localhost4" | "localhost6" | "(none)");
-    !is_placeholder && !host.contains(['$', '*']) && check_new_name(NEWEST_RULES, "slave", host).is_ok()
+    !is_placeholder && !host.contains(['$', '*']) && check_new_name(NEWEST_RULES, Word::SLAVE, host).is_ok()
 }
 
 impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {

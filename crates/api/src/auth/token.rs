@@ -30,7 +30,7 @@ pub fn fresh_before_step(step_ms: u64) -> Result<(String, Hash), Unavailable> {
     let mut bits = [0_u8; 32];
     SystemRandom::new()
         .fill(&mut bits)
-        .map_err(|_unspecified| Unavailable::NotServing("cannot generate random bytes".to_owned()))?;
+        .map_err(|_unspecified| Unavailable::Internal("cannot generate random bytes".to_owned()))?;
     let step = if step_ms == 0 { String::new() } else { step_ms.to_string() };
     let token = format!("{PREFIX}{}{step}", URL_SAFE_NO_PAD.encode(bits));
     let hash = sha256(&[token.as_bytes()]);

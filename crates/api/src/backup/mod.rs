@@ -16,6 +16,7 @@ use std::io;
 
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
 pub use read::{BackupError, Contents, check, head, unpack};
 use serde::{Deserialize, Serialize};
@@ -47,7 +48,7 @@ pub struct Head {
     /// The version that the node ran.
     pub version: String,
     /// The cluster's rules version.
-    pub rules: u32,
+    pub rules: Rules,
     /// The sequence number of the last record.
     pub seq: u64,
     /// The journal's digest at that record.

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::archive::Reader;
 use quartermaster_core::codec::sha256::{Hash, HashingReader, sha256};
 use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::offline;
 use quartermaster_system::identity::{PeerName, check_dates, verify_by_node, verify_signature};
@@ -43,7 +44,7 @@ pub enum BackupError {
         /// The version of the node that created the backup.
         version: String,
         /// The cluster's rules version.
-        rules: u32,
+        rules: Rules,
     },
 }
 

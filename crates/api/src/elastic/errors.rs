@@ -308,9 +308,10 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
     let message = unavailable.to_string();
     match unavailable {
         Unavailable::NoLeader => error(busy, NO_MASTER, message).with(RETRY_AFTER, "1"),
-        Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
-            error(busy, "cluster_block_exception", message).with(RETRY_AFTER, "1")
-        }
+        Unavailable::NotServing(_)
+        | Unavailable::Internal(_)
+        | Unavailable::ResultLost(_)
+        | Unavailable::TimeNotSet => error(busy, "cluster_block_exception", message).with(RETRY_AFTER, "1"),
         Unavailable::Overloaded { .. } => error(busy, "es_rejected_execution_exception", message),
         Unavailable::Busy => error(busy, "es_rejected_execution_exception", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => error(

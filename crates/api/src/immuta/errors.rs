@@ -144,6 +144,8 @@ fn unavailable(unavailable: &Unavailable) -> Response {
         | Unavailable::Busy
         | Unavailable::Overloaded { .. }
         | Unavailable::NotServing(_)
+        | Unavailable::Internal(_)
+        | Unavailable::ResultLost(_)
         | Unavailable::TimeNotSet => busy(),
         Unavailable::Unknown => boom(StatusCode::GATEWAY_TIMEOUT, unavailable.to_string()),
         Unavailable::TooLarge { most, .. } => {

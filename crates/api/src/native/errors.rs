@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::schema::{Done, ErrorDetail, ErrorResponse, ID_TOKEN_REJECTED, Timestamp};
 use crate::Call;
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest, finish_error_response, token_expired, with_notice};
+use crate::error::{ApiError, BadRequest, finish_error_response, surely_not_done, token_expired, with_notice};
 use crate::request::Head;
 use crate::response::Response;
 use crate::similar_routes::suggestion;
@@ -72,7 +72,11 @@ impl ErrorMessage {
 
 /// Returns the response for an error. A 503 or 504 has a header that says whether a write may have taken effect.
 pub(super) fn response(head: &Head, error: &ApiError) -> Response {
-    finish_error_response(head, error, render(error_message(head, error)))
+    let mut message = error_message(head, error);
+    if !surely_not_done(head, error) {
+        message.done = Done::Unknown;
+    }
+    finish_error_response(head, error, render(message))
 }
 
 /// Returns the message that the response for an error would have.
@@ -167,8 +171,7 @@ fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
             } else {
                 "try again"
             };
-            let message = describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "the request timed out", hint);
-            ErrorMessage { done: if *write { Done::Unknown } else { Done::No }, ..message }
+            describe(StatusCode::GATEWAY_TIMEOUT, "too_late", "the request timed out", hint)
         }
     }
 }
@@ -322,7 +325,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
         }
         Unavailable::Unknown => {
             let hint = "check whether the write took effect before retrying, or retry with the same idempotency key";
-            ErrorMessage { done: Done::Unknown, ..describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint) }
+            describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint)
         }
         Unavailable::Busy => retry(describe(busy, "busy", message, "try again in a moment")),
         Unavailable::Overloaded { retry_after_s } => describe(
@@ -336,7 +339,9 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
             describe(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less data per request")
                 .numbers(json!({"bytes": bytes, "limit_bytes": most}))
         }
-        Unavailable::NotServing(_) => retry(describe(busy, "not_serving", message, "try another node")),
+        Unavailable::NotServing(_) | Unavailable::Internal(_) | Unavailable::ResultLost(_) => {
+            retry(describe(busy, "not_serving", message, "try another node"))
+        }
         Unavailable::TimeNotSet => {
             let hint = "check the clocks, then run `quartermaster cluster time --accept`";
             retry(describe(busy, "not_serving", message, hint))

@@ -101,7 +101,7 @@ pub(super) async fn login(call: &mut Call) -> Result {
     let reply = reply.inspect_err(|error| call.cx.rejected_writes.record(&call.head, &caller.actor.user, error))?;
 
     let session = granted_session(&reply)
-        .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
+        .ok_or_else(|| Unavailable::ResultLost("the seat has not been replicated to this node yet".to_owned()))?;
     checkout_metrics::count_grant(&call.head, &session.seat_type);
 
     let response = LoginResponse {

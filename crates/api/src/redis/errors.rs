@@ -175,9 +175,10 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
     let message = unavailable.to_string();
     match unavailable {
         Unavailable::NoLeader => error(busy, "no_leader", message).with(RETRY_AFTER, "1"),
-        Unavailable::NotServing(_) | Unavailable::TimeNotSet => {
-            error(busy, "not_serving", message).with(RETRY_AFTER, "1")
-        }
+        Unavailable::NotServing(_)
+        | Unavailable::Internal(_)
+        | Unavailable::ResultLost(_)
+        | Unavailable::TimeNotSet => error(busy, "not_serving", message).with(RETRY_AFTER, "1"),
         Unavailable::Overloaded { .. } => error(busy, "busy", message),
         Unavailable::Busy => error(busy, "busy", message).with(RETRY_AFTER, "1"),
         Unavailable::Unknown => error(busy, "unknown_outcome", format!("{message}: check the license before retrying")),

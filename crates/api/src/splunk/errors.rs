@@ -212,6 +212,8 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         | Unavailable::Busy
         | Unavailable::Overloaded { .. }
         | Unavailable::NotServing(_)
+        | Unavailable::Internal(_)
+        | Unavailable::ResultLost(_)
         | Unavailable::TimeNotSet => busy(message),
         Unavailable::Unknown => error(StatusCode::GATEWAY_TIMEOUT, message),
         Unavailable::TooLarge { bytes: _, most: _ } => error(StatusCode::PAYLOAD_TOO_LARGE, message),

@@ -49,7 +49,7 @@ impl PeriodOptions {
         // Nodes before 0.5 would ignore `period` here, so a cluster that may still have one gets dates instead.
         // `records_demand` serves as the version check, because it is only true once all of them have been upgraded.
         let dates = match client.cluster().await {
-            Ok(cluster) if !cluster.rules.records_demand() => {
+            Ok(cluster) if !Rules::new(cluster.rules).records_demand() => {
                 let unsupported = || Failure::refused(format!("the period {preset} requires version 0.7 on the nodes"));
                 Some(preset.days(cluster.day).ok_or_else(|| unsupported().hint("use --from and --to"))?)
             }

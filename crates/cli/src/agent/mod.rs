@@ -144,7 +144,7 @@ const AGENTS: [Field; 7] = [
     ("HOST", pointer!(Agent.host), Kind::Plain),
     ("LAST SEEN", pointer!(Agent.last_seen), Kind::Time),
     ("SILENT", pointer!(Agent.silent), Kind::Plain),
-    ("CLOSED", pointer!(Agent.closed_pools), Kind::InlineVec),
+    ("CLOSED", pointer!(Agent.closed_pools), Kind::Few),
     ("COUNTER PROBLEM", pointer!(Agent.counter_problem), Kind::Plain),
     ("GATE PROBLEM", pointer!(Agent.gate_problem), Kind::Plain),
     ("USER", pointer!(Agent.user), Kind::Plain),

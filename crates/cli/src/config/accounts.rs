@@ -14,8 +14,8 @@ use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_MEMBER_CHANGES, MAX_USER_GROUPS};
 use quartermaster_core::domain::account::{MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS};
 use quartermaster_core::domain::name::check_new_name;
-use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::words::Word;
 
 use super::file::{Fault, Objects, User, UserGroup, all, fault, get};
 use super::order::{AccountStep, Effect, names, rights};
@@ -286,7 +286,7 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
         if goal.current.builtin_roles.contains_key(name) {
             return Err(fault(&["roles", name], format!("built-in role {name} cannot be changed")));
         }
-        check_name("roles", "role", name, get(&current.roles, name))?;
+        check_name("roles", Word::ROLE, name, get(&current.roles, name))?;
         for permission in &role.rights {
             right(permission)
                 .map_err(|message| fault(&["roles", name, "rights", permission], format!("{permission}: {message}")))?;
@@ -295,7 +295,7 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
 
     for (name, user) in all(&wanted.users) {
         if let Some(source) = user.source.as_ref().filter(|source| !source.is_empty()) {
-            check_new_name(NEWEST_RULES, "source", source).map_err(refused(&["users", name, "source"]))?;
+            check_new_name(NEWEST_RULES, Word::SOURCE, source).map_err(refused(&["users", name, "source"]))?;
             if !goal.current.rules.binds_users_to_sources() {
                 let message =
                     "binding a user to a source requires a cluster upgrade: run quartermaster cluster upgrade";
@@ -307,14 +307,14 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     // Users and groups that the file omits are checked too, because their roles may be pruned.
     let users = all(&wanted.users).chain(all(&current.users)).filter(|(name, _)| goal.keeps_user(name));
     for (name, _) in users {
-        check_name("users", "user", name, get(&current.users, name))?;
+        check_name("users", Word::USER, name, get(&current.users, name))?;
         // The roles in the file apply if it lists any, and the current ones otherwise.
         let roles = [&wanted.users, &current.users].into_iter().find_map(|users| get(users, name)?.roles.as_ref());
         check_roles(goal, ["users", name], roles)?;
     }
     let groups = all(&wanted.user_groups).chain(all(&current.user_groups)).filter(|(name, _)| goal.keeps_group(name));
     for (name, _) in groups {
-        check_name("user_groups", "user group", name, get(&current.user_groups, name))?;
+        check_name("user_groups", Word::USER_GROUP, name, get(&current.user_groups, name))?;
         let roles = [&wanted.user_groups, &current.user_groups]
             .into_iter()
             .find_map(|groups| get(groups, name)?.roles.as_ref());
@@ -333,7 +333,7 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
 }
 
 /// Checks the name of an object if the object is new.
-pub(super) fn check_name<T>(key: &str, noun: &str, name: &str, current: Option<&T>) -> Result<(), Fault> {
+pub(super) fn check_name<T>(key: &str, noun: Word, name: &str, current: Option<&T>) -> Result<(), Fault> {
     if current.is_some() { Ok(()) } else { check_new_name(NEWEST_RULES, noun, name).map_err(refused(&[key, name])) }
 }
 

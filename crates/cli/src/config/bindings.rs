@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use quartermaster_client::Request;
 use quartermaster_client::types::NewSeatBinding;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::binding::{self, Binding};
 
 use super::file::{Config, Fault, SeatType, all, fault, get};

@@ -33,7 +33,7 @@ pub(super) struct ClusterState {
     /// True if the caller uses a token that cannot create users. Only known if accounts were read.
     pub(super) is_restricted: bool,
     /// The version of the cluster's decision logic, which determines the features that it supports.
-    pub(super) rules: u32,
+    pub(super) rules: Rules,
     /// The cluster time.
     pub(super) now: Moment,
     /// The number of accounts that the valid licenses allow, if any license limits it.
@@ -64,7 +64,7 @@ impl ClusterState {
         let mut current = ClusterState {
             caller: identity.username,
             rights: Names::from_iter(identity.rights),
-            rules: cluster.rules,
+            rules: Rules::new(cluster.rules),
             now: Moment(cluster.time.millis()),
             keys: client.issuer_keys().await?,
             licensed_accounts: licensed_accounts(&licenses),

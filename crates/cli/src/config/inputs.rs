@@ -12,6 +12,7 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text, hex};
 use quartermaster_core::domain::slave::spelling::canonical;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::signing::keys::PublicKey;
@@ -85,7 +86,7 @@ pub(super) fn keys(
             ));
         }
 
-        check_text("label", &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
+        check_text(Word::LABEL, &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
         steps.push(Step::new(Action::Create, Kind::Keys, &key.label, key::trust_request(&key)));
         trusted.insert(key.id.clone(), key);
     }
@@ -199,7 +200,7 @@ pub(super) fn resolve_slaves(wanted: &mut Config, current: &ClusterState, mut sl
         let Some(slave) = user.slave.as_mut().filter(|slave| !slave.is_empty()) else { continue };
         let at = ["users", name, "slave"];
         let resolved = resolve(&at, slave)?;
-        check_name("slave", &resolved).map_err(super::plan::refused(&at))?;
+        check_name(Word::SLAVE, &resolved).map_err(super::plan::refused(&at))?;
         // Another spelling of the same slave must not show up as a change.
         *slave = before.filter(|before| canonical(before) == canonical(&resolved)).cloned().unwrap_or(resolved);
     }

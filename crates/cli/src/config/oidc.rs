@@ -13,7 +13,6 @@ use quartermaster_client::types::{GroupLink, GroupLinks, TrustRule, TrustRules};
 use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, OidcEvent};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_presentation::convert::{group_link, trust_rule};
 
 use super::current::ClusterState;

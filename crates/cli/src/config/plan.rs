@@ -32,7 +32,7 @@ pub(super) fn objects(goal: Goal<'_>, passwords: &Passwords) -> Result<OrderedSt
 pub(super) fn refused<'a>(at: &'a [&str]) -> impl Fn(Refusal) -> Fault + 'a {
     move |refusal| {
         if let Refusal::OutOfRange { what, asked, least, most } = &refusal {
-            return fault(at, RangeError { field: what, value: *asked, min: *least, max: *most }.with_key());
+            return fault(at, RangeError { field: what.as_str(), value: *asked, min: *least, max: *most }.with_key());
         }
 
         let described = refusal_messages::refusal(&refusal);

@@ -20,8 +20,8 @@ use quartermaster_client::types::{NewPool, Percent, PoolChanges, QuotaWord};
 use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange};
 use quartermaster_core::domain::name::{self, check_text};
 use quartermaster_core::domain::pool::{AUTOMATIC_PREFIX, MAX_DESCRIPTION_CHARS, MAX_NAMED_SLAVES, MAX_POOLS};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::canonical;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_types::quantity::volume;
 
 use super::accounts::check_name;
@@ -210,7 +210,7 @@ fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
                 format!("pool {name} is defined by its license and cannot be changed"),
             ));
         }
-        check_name("pools", "pool", name, before)?;
+        check_name("pools", Word::POOL, name, before)?;
 
         // The fields that the file omits keep their old values.
         let wanted = wanted.clone();
@@ -231,7 +231,7 @@ fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
 
         let quota = wanted.quota.or(old.quota).ok_or_else(|| fault(&["pools", name], "a new pool needs a quota"))?;
         let description = wanted.description.or(old.description).unwrap_or_default();
-        check_text("description", &description, MAX_DESCRIPTION_CHARS).map_err(refused(&[
+        check_text(Word::DESCRIPTION, &description, MAX_DESCRIPTION_CHARS).map_err(refused(&[
             "pools",
             name,
             "description",
@@ -361,7 +361,7 @@ fn check_slaves(goal: Goal<'_>, final_pools: &Pools<'_>) -> Result<(), Fault> {
         for slave in pool.slaves() {
             let at = ["pools", name, "slaves", slave];
             if before.is_none_or(|before| !before.contains(slave)) {
-                name::check_name("slave", slave).map_err(refused(&at))?;
+                name::check_name(Word::SLAVE, slave).map_err(refused(&at))?;
             }
             if let Some(other) =
                 pools_by_slave.insert((pool.stack(), canonical(slave)), name).filter(|other| *other != name)

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quartermaster_client::Request;
 use quartermaster_client::types::{self, NewChoice, SettingsChanges};
 use quartermaster_core::domain::cluster::backup::{self, ChangeSchedule};
-use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::domain_changes;
 use quartermaster_presentation::settings::{SETTINGS, Setting};
@@ -95,7 +95,7 @@ fn parse(key: &str, written: &Value) -> Result<(&'static Setting, Value), Fault>
 }
 
 /// Checks a single setting against the cluster's rules, so that an error can name its line.
-fn check(key: &str, change: &SettingsChanges, rules: u32) -> Result<(), Fault> {
+fn check(key: &str, change: &SettingsChanges, rules: Rules) -> Result<(), Fault> {
     let at = ["settings", key];
     if let Some(zone) = change.zone.as_ref().filter(|zone| !is_zone(zone)) {
         return Err(fault(&at, format!("unknown time zone: {zone}; use an IANA name such as Europe/Berlin")));

@@ -3,7 +3,7 @@
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{ExpiringLicense, Page};
-use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::pointer;
 
 use crate::accounting::renewal::license_rows;
@@ -30,7 +30,7 @@ impl AcceptExpiry {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         // An older node would only respond that the route does not exist.
-        if client.cluster().await.is_ok_and(|cluster| !cluster.rules.accepts_expiries()) {
+        if client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).accepts_expiries()) {
             return Err(Failure::refused("accepting an expiry requires a cluster upgrade")
                 .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
         }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quartermaster_client::types::{License, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
@@ -71,7 +72,9 @@ impl Import {
         let mut items: Vec<Item> = skipped.into_iter().map(skip).collect();
         let mut plan = plan?;
         let choices = self.choices(&plan, &installed)?;
-        fail_with(plan.decide(&choices, &installed, cluster.rules)?.into_iter().map(Failure::from).collect())?;
+        fail_with(
+            plan.decide(&choices, &installed, Rules::new(cluster.rules))?.into_iter().map(Failure::from).collect(),
+        )?;
 
         let algorithms = plan.changes().map(|step| step.unsigned().algorithm());
         let issuers = Issuer::load_all(&client, keys, algorithms.collect()).await?;

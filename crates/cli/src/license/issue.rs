@@ -10,7 +10,7 @@ use clap::{ArgGroup, Args};
 use quartermaster_client::types::{Cluster, License, Page, PlannedLicense, Refusal};
 use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::Outcome;
 use quartermaster_presentation::issuing::own::{Amount, Target, check_distinct, non_zero, parse_expiry, parse_seats};
@@ -167,11 +167,12 @@ pub(super) fn print_items(context: &Context, output: &Value, items: &[impl Seria
 /// Signs the new license. If possible, it is the next issue in the series of a previous license, which the cluster
 /// then replaces atomically. A series belongs to one key, and clusters before 0.3 have no issue numbers.
 fn sign<'a>(target: &Target<'a>, issuer: &Issuer, cluster: &Cluster) -> Result<SignedLicense<'a>, Failure> {
-    let has_series = cluster.rules.has_extended_licenses();
+    let rules = Rules::new(cluster.rules);
+    let has_series = rules.has_extended_licenses();
     let key_id = issuer.public.id();
     let predecessor = target.previous.iter().find(|license| has_series && license.key.as_deref() == Some(&key_id));
-    let mut planned = target.unsigned(predecessor.copied(), cluster.rules, cluster.time).sign(&issuer.key)?;
-    if cluster.rules.replaces_licenses() {
+    let mut planned = target.unsigned(predecessor.copied(), rules, cluster.time).sign(&issuer.key)?;
+    if rules.replaces_licenses() {
         return Ok(SignedLicense { planned, to_remove: Vec::new() });
     }
 

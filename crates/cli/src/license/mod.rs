@@ -26,7 +26,7 @@ use quartermaster_client::{Client, Request, types};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::name::{Map, hex};
-use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
 use quartermaster_core::signing::vendor::VendorLicense;
@@ -478,7 +478,7 @@ fn terms(license: &License) -> Vec<types::Term> {
 /// Resolves the values of `--instead-of`, and checks that the cluster can replace licenses.
 async fn replaced_ids(client: &Client, names: Vec<String>) -> Result<Vec<String>, Failure> {
     // An older node would only respond that the route does not exist.
-    if !names.is_empty() && client.cluster().await.is_ok_and(|cluster| !cluster.rules.replaces_licenses()) {
+    if !names.is_empty() && client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).replaces_licenses()) {
         return Err(Failure::refused("replacing a license in one step requires a cluster upgrade")
             .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
     }

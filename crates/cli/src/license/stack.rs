@@ -33,7 +33,7 @@ const COLUMNS: [Field; 6] = [
     ("ACTIVE", pointer!(Stack.active), Kind::Plain),
     ("QUOTA", pointer!(Stack.quota_bytes), Kind::ExactBytes),
     ("USED TODAY", pointer!(Stack.used_bytes), Kind::Bytes),
-    ("POOLS", pointer!(Stack.pools), Kind::InlineVec),
+    ("POOLS", pointer!(Stack.pools), Kind::Few),
 ];
 
 const FIELDS: [Field; 13] = [

@@ -248,7 +248,7 @@ fn licenses_table(licenses: &[WatchedLicense]) -> String {
     licenses.sort_by_key(|watched| (watched.license.expires.is_none(), watched.license.expires));
     let row = |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
         let used = usage(*used, *limit, &license.unit, *estimated);
-        vec![plain(&license.label), format_cell(sources, Kind::InlineVec), grants(license), used, expiry(license)]
+        vec![plain(&license.label), format_cell(sources, Kind::Few), grants(license), used, expiry(license)]
     };
     grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], licenses.into_iter().map(row).collect(), &[])
 }

@@ -100,7 +100,7 @@ impl Grouping {
 async fn counts_usage_by_pool(client: &Client) -> Result<bool, Failure> {
     match client.cluster().await {
         Err(ClientError::Refused { status: 403, .. }) => Ok(true),
-        cluster => Ok(cluster?.rules.counts_usage_by_pool()),
+        cluster => Ok(Rules::new(cluster?.rules).counts_usage_by_pool()),
     }
 }
 

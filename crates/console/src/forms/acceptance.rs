@@ -2,7 +2,6 @@
 
 use hyper::Method;
 use quartermaster_api::response::Response;
-use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_presentation::health::ACCEPT_EXPIRY;
 use quartermaster_types::api::{ExpiringLicense, LicenseWarnings, LicenseWarningsQuery};
 use serde_json::json;

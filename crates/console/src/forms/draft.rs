@@ -17,7 +17,6 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::login::check_password;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{LicenseWarningsQuery, PlannedLicense, Refusal, SignedPosition, TokenAnswer};

@@ -5,7 +5,6 @@
 use std::cmp::Reverse;
 
 use quartermaster_api::response::Response;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::issuing::can_renew;
 use quartermaster_types::api::{

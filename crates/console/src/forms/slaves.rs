@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_types::api::{Page, Pool, Slave};
 use quartermaster_types::quantity::human;

@@ -5,7 +5,6 @@
 //! has restricted tokens once it has been upgraded to rules version 8.
 
 use bytes::Bytes;
-use quartermaster_core::domain::rules::Rules;
 use serde_json::Value;
 
 use super::Values;

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::projection::status::messages::Category;
 use quartermaster_presentation::fields::{name, names};
 use quartermaster_presentation::vendors;

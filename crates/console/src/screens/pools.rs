@@ -3,7 +3,6 @@
 //! A `fixed` pool cannot be edited or deleted.
 
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_types::api::{self as api, GateState, Pool, PoolFilter, QuotaState, Slave, SlaveState, Stack, Topic};
 
 use super::{own_items, top, usage};

@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::projection::usage::pool_usage::MAX_CLOSED_DAYS;
 use quartermaster_types::api::{
     Date, DayState, PeriodPreset, Timestamp, Topic, UsageChanges, UsageHistory, UsageHours, UsageRow, unadjusted_note,

@@ -22,6 +22,7 @@ use super::license::issuer_key::TrustedKey;
 use super::license::{Format, License, LicenseId};
 use super::name::{Map, Name, Set, SlaveId};
 use super::pool::{Members, PoolUid, Quota};
+use super::rules::Rules;
 use super::seat::event::SeatEvent;
 use super::slave::{Level, Range, ReportStatus, Rows};
 use super::source::SourceEvent;
@@ -40,7 +41,7 @@ pub enum Event {
         /// The license calendar at that time.
         calendar: Calendar,
         /// The cluster's initial rules version.
-        rules: u32,
+        rules: Rules,
     },
     /// Settings changed.
     SettingsChanged {
@@ -48,7 +49,7 @@ pub enum Event {
         settings: Settings,
     },
     /// A newer rules version was adopted.
-    RulesAdopted { rules: u32 },
+    RulesAdopted { rules: Rules },
     /// An issuer key became trusted.
     KeyTrusted { key: TrustedKey },
     /// A key is no longer trusted.

@@ -47,7 +47,7 @@ impl Limits {
 
     /// Returns the limits of a rules version.
     #[inline]
-    pub(super) fn of(rules: u32) -> Limits {
+    pub(super) fn of(rules: Rules) -> Limits {
         let mut limits = Limits::NEWEST;
 
         // Changes are undone from the newest to the oldest, so that a limit can change more than once.

@@ -5,6 +5,7 @@
 
 use super::refusal::Refusal;
 use super::rules::Rules;
+use super::stored::words::Word;
 
 /// An ordered, persistent map: cloning is O(1), iteration order is the same on every node.
 pub type Map<K, V> = imbl::OrdMap<K, V>;
@@ -40,8 +41,8 @@ pub fn is_name(name: &str) -> bool {
 ///
 /// # Errors
 /// Returns [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
-pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
-    if is_name(name) { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(name) }) }
+pub fn check_name(what: Word, name: &str) -> Result<(), Refusal> {
+    if is_name(name) { Ok(()) } else { Err(Refusal::BadName { what, name: shortened(name) }) }
 }
 
 /// Refuses an invalid name for a new object. Since rules version 6, this includes names with surrounding whitespace,
@@ -50,17 +51,17 @@ pub fn check_name(what: &str, name: &str) -> Result<(), Refusal> {
 ///
 /// # Errors
 /// Returns [`Refusal::BadName`] with `what`, the kind of thing that the name is for.
-pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal> {
-    check_name(what, name)?;
-    if rules.refuses_invisible_names() && what == "user" && has_invisible_characters(name) {
-        return Err(Refusal::BadName { what: what.into(), name: shortened(&name.escape_default().to_string()) });
+pub fn check_new_name(rules: Rules, what: Word, name: &str) -> Result<(), Refusal> {
+    check_name(what.clone(), name)?;
+    if rules.refuses_invisible_names() && what == Word::USER && has_invisible_characters(name) {
+        return Err(Refusal::BadName { what, name: shortened(&name.escape_default().to_string()) });
     }
 
-    let is_user_with_colon = what == "user" && name.contains(':');
+    let is_user_with_colon = what == Word::USER && name.contains(':');
     if !rules.has_strict_names() || (is_tidy(name) && !is_user_with_colon) {
         return Ok(());
     }
-    Err(Refusal::BadName { what: what.into(), name: shortened(name) })
+    Err(Refusal::BadName { what, name: shortened(name) })
 }
 
 /// Returns true if a name has one of Unicode's default ignorable code points, and so can look like another name.
@@ -85,9 +86,9 @@ fn is_tidy(name: &str) -> bool {
 ///
 /// # Errors
 /// Returns [`Refusal::BadName`] with `what`, the kind of text.
-pub fn check_text(what: &str, text: &str, max_chars: usize) -> Result<(), Refusal> {
+pub fn check_text(what: Word, text: &str, max_chars: usize) -> Result<(), Refusal> {
     let is_valid = text.chars().count() <= max_chars && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
-    if is_valid { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
+    if is_valid { Ok(()) } else { Err(Refusal::BadName { what, name: shortened(text) }) }
 }
 
 /// Returns the first [`MAX_NAME_CHARS`] characters of a text.
@@ -99,11 +100,11 @@ pub(super) fn shortened(text: &str) -> Name {
 ///
 /// # Errors
 /// Returns [`Refusal::OutOfRange`] with the limits.
-pub fn check_range(what: &str, value: u64, min: u64, max: u64) -> Result<(), Refusal> {
+pub fn check_range(what: Word, value: u64, min: u64, max: u64) -> Result<(), Refusal> {
     if (min..=max).contains(&value) {
         return Ok(());
     }
-    Err(Refusal::OutOfRange { what: what.into(), asked: value, least: min, most: max })
+    Err(Refusal::OutOfRange { what, asked: value, least: min, most: max })
 }
 
 /// Returns the bytes of a hexadecimal text in any case, or `None` unless it has exactly `N` bytes.

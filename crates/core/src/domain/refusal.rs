@@ -10,6 +10,7 @@ use super::fair_use::Limit;
 use super::license::LicenseId;
 use super::name::Name;
 use super::seat::rules::Principal;
+use super::stored::words::Word;
 use super::time::Moment;
 
 /// Describes why an intent was refused, with the relevant values. New variants go at the end.
@@ -18,7 +19,7 @@ pub enum Refusal {
     /// A rule panicked, which is a bug. The command changed nothing.
     RuleBroken {
         /// The panic's message.
-        what: Name,
+        what: Word,
     },
     /// The cluster is not initialized yet, or is being initialized twice.
     ClusterState { initialized: bool },
@@ -34,13 +35,13 @@ pub enum Refusal {
     /// A name is empty or too long, or contains invalid characters.
     BadName {
         /// The kind of object that the name is for.
-        what: Name,
+        what: Word,
         name: Name,
     },
     /// A number is out of range.
     OutOfRange {
         /// The name of the parameter.
-        what: Name,
+        what: Word,
         /// The requested value.
         asked: u64,
         /// The minimum.
@@ -119,7 +120,7 @@ pub enum Refusal {
     /// A limit on the number of objects has been reached.
     TooMany {
         /// The kind of object.
-        what: Name,
+        what: Word,
         limit: u64,
     },
     /// The slave does not exist.
@@ -306,13 +307,13 @@ pub enum Refusal {
     /// The object has changed, so its version differs from the one that the request expects.
     ChangedMeanwhile {
         /// The kind of object.
-        what: Name,
+        what: Word,
         name: Name,
     },
     /// The object already exists, and the request does not allow overwriting it.
     NameTaken {
         /// The kind of object.
-        what: Name,
+        what: Word,
         name: Name,
     },
     /// The source does not exist.

@@ -4,26 +4,54 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
 use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15};
 
-/// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
+/// A version of the rules, such as [`State::rules`](super::state::State::rules). It is stored and sent as its number.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Rules(u32);
+
+impl Rules {
+    /// Returns the version with this number, which may be newer than this build.
+    #[must_use]
+    pub const fn new(number: u32) -> Rules {
+        Rules(number)
+    }
+
+    /// Returns the version's number.
+    #[must_use]
+    pub const fn number(self) -> u32 {
+        self.0
+    }
+}
+
+impl fmt::Display for Rules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
+    }
+}
+
+impl fmt::Debug for Rules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// Defines the predicates of [`Rules`] from a table, in which they are grouped by the version that introduced them.
 macro_rules! predicates {
     ($($since:ident { $($(#[$doc:meta])* $name:ident,)* })*) => {
-        /// Named predicates on a rules version, such as [`State::rules`](super::state::State::rules).
-        pub trait Rules: Copy {
+        impl Rules {
             $($(
                 $(#[$doc])*
                 #[doc = concat!("\n\nTrue since [`", stringify!($since), "`].")]
-                #[must_use]
-                fn $name(self) -> bool;
-            )*)*
-        }
-
-        impl Rules for u32 {
-            $($(
                 #[inline]
-                fn $name(self) -> bool {
-                    self >= $since
+                #[must_use]
+                pub const fn $name(self) -> bool {
+                    self.0 >= $since.0
                 }
             )*)*
         }

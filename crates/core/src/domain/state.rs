@@ -18,6 +18,7 @@ use super::job::state::Jobs;
 use super::license::state::Licensing;
 use super::name::{Map, Name};
 use super::pool::Pools;
+use super::rules::Rules;
 use super::seat::state::Seats;
 use super::slave::table::Slaves;
 use super::source::Source;
@@ -28,29 +29,29 @@ use super::usage::report_ids::ReportIds;
 use crate::codec::sha256::Hash;
 
 /// The rules of the first release. Every cluster starts with them, and a new cluster then adopts the latest rules.
-pub const FIRST_RULES: u32 = 5;
-/// The rules introduced in version 0.2. See [`Rules`](super::rules::Rules) for what each version changes.
-pub const RULES_6: u32 = 6;
+pub const FIRST_RULES: Rules = Rules::new(5);
+/// The rules introduced in version 0.2. See [`Rules`] for what each version changes.
+pub const RULES_6: Rules = Rules::new(6);
 /// The rules introduced in version 0.3.
-pub const RULES_7: u32 = 7;
+pub const RULES_7: Rules = Rules::new(7);
 /// The rules introduced in version 0.4.
-pub const RULES_8: u32 = 8;
+pub const RULES_8: Rules = Rules::new(8);
 /// The rules introduced in version 0.5.
-pub const RULES_9: u32 = 9;
+pub const RULES_9: Rules = Rules::new(9);
 /// The rules introduced in version 0.6.
-pub const RULES_10: u32 = 10;
+pub const RULES_10: Rules = Rules::new(10);
 /// The rules introduced in version 0.7.
-pub const RULES_11: u32 = 11;
+pub const RULES_11: Rules = Rules::new(11);
 /// The rules introduced in version 0.8.
-pub const RULES_12: u32 = 12;
+pub const RULES_12: Rules = Rules::new(12);
 /// The rules introduced in version 0.9.
-pub const RULES_13: u32 = 13;
+pub const RULES_13: Rules = Rules::new(13);
 /// The rules introduced in version 0.10.
-pub const RULES_14: u32 = 14;
+pub const RULES_14: Rules = Rules::new(14);
 /// The rules introduced in version 0.11.
-pub const RULES_15: u32 = 15;
+pub const RULES_15: Rules = Rules::new(15);
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: u32 = RULES_15;
+pub const NEWEST_RULES: Rules = RULES_15;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +81,7 @@ pub struct State {
     /// The cluster's display name.
     pub cluster_name: Name,
     /// The rules in force.
-    pub rules: u32,
+    pub rules: Rules,
     pub settings: Settings,
 
     /// Issuer keys, licenses and stacks.

@@ -12,13 +12,13 @@ use super::account::user::UserCommand;
 use super::command::Command;
 use super::name::{Name, shortened};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::seat::SeatCommand;
 use super::seat::binding::usable_reservations;
 use super::seat::sharing::Order;
 use super::slave::Slave;
 use super::slave::spelling::known_as;
 use super::state::State;
+use super::stored::words::Word;
 use crate::codec;
 use crate::codec::blake3::blake3;
 
@@ -173,17 +173,17 @@ impl<'a> VersionedObject<'a> {
     }
 
     /// Returns the object's kind and name, for messages.
-    fn kind_and_name(self) -> (Name, Name) {
+    fn kind_and_name(self) -> (Word, Name) {
         let (kind, name) = match self {
-            Self::Pool(name) => ("pool", name),
-            Self::Slave(name) => ("slave", name),
-            Self::User(name) => ("user", name),
-            Self::Role(name) => ("role", name),
-            Self::UserGroup(name) => ("user group", name),
-            Self::SeatType(name) => ("seat type", name),
-            Self::Settings => ("settings", ""),
+            Self::Pool(name) => (Word::POOL, name),
+            Self::Slave(name) => (Word::SLAVE, name),
+            Self::User(name) => (Word::USER, name),
+            Self::Role(name) => (Word::ROLE, name),
+            Self::UserGroup(name) => (Word::USER_GROUP, name),
+            Self::SeatType(name) => (Word::SEAT_TYPE, name),
+            Self::Settings => (Word::SETTINGS, ""),
         };
-        (kind.into(), shortened(name))
+        (kind, shortened(name))
     }
 }
 
@@ -262,7 +262,7 @@ impl Conditional {
     /// object does not exist, the command's own refusal takes precedence, as 404 does over 412 in HTTP.
     pub(super) fn check<T>(&self, state: &State, decided: Result<T, Refusal>) -> Result<T, Refusal> {
         let Some(object) = VersionedObject::of(&self.command) else {
-            return Err(Refusal::RuleBroken { what: "this command takes no condition".into() });
+            return Err(Refusal::RuleBroken { what: Word::NO_CONDITION });
         };
 
         let (what, name) = object.kind_and_name();

@@ -7,6 +7,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, SeatCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_9};
@@ -30,7 +31,7 @@ pub(crate) fn job_with(world: &mut World, matching: &str, values: &[&str], seat_
     sign_in(world, "ci", identity("ci", "job"), Holder::DescribedJob { rule: rule(matching), claims, seat_types })
 }
 
-fn site(rules: u32) -> World {
+fn site(rules: Rules) -> World {
     let mut world = with_seats(rules, 1);
     let year = Some(365 * DAY_MS);
     let changes = Box::new(ChangeSeatRules { lease_ms: year, place_ms: year, ..ChangeSeatRules::default() });

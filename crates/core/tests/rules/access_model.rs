@@ -17,6 +17,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, State};
@@ -142,7 +143,7 @@ fn is_linked(state: &State, group: &str, values: &[Word]) -> bool {
 }
 
 impl Model {
-    fn new(rules: u32) -> Model {
+    fn new(rules: Rules) -> Model {
         let mut world = with_seats(rules, 1_000);
         for (name, rights) in
             [("worker", [Right::TakeSeats, Right::InstallLicenses]), ("helper", [Right::ManageUsers, Right::View])]
@@ -335,7 +336,7 @@ impl Model {
     }
 }
 
-fn violations(rules: u32, history: &[Step]) -> BTreeSet<Violation> {
+fn violations(rules: Rules, history: &[Step]) -> BTreeSet<Violation> {
     let mut model = Model::new(rules);
     for step in history {
         let before = model.state().clone();

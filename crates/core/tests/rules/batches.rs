@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::slave::{Report, ReportStatus, Row};
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::batch::{BATCH_FORMAT, CountedBatch, ReportBatch, UNIFORM_FORMAT};
 use quartermaster_core::projection::usage::{Dimension, Sums, UsageHistory};
-use quartermaster_testkit::world::{World, report, stamp};
+use quartermaster_testkit::world::{World, report, rules_since, stamp};
 
 /// Returns a report with one row for each pair of a host's number and its bytes. Each report is from a different slave.
 fn reports_by_host(usage: &[(u64, u64)], sequence: u64) -> Vec<Report> {
@@ -61,7 +61,7 @@ fn names_of_records_that_are_applied_together_are_kept_apart() {
 /// at once, and not only after a restart.
 #[test]
 fn a_report_that_closes_a_gap_is_in_the_history_at_once() {
-    for rules in FIRST_RULES..=NEWEST_RULES {
+    for rules in rules_since(FIRST_RULES) {
         let mut world = World::licensed_under(rules, 1 << 40);
 
         // Skipping every other sequence number leaves more gaps than a slave may have, so the oldest ones are closed.

@@ -8,6 +8,7 @@ use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_13, RULES_14};
 use quartermaster_core::domain::time::{Moment, NEVER};
@@ -41,7 +42,7 @@ fn accept(world: &mut World, user: &str, command: Command) {
 }
 
 /// Returns a world in which Ann holds the only seat of a license with this additional term.
-fn held(rules: u32, term: Option<Term>) -> World {
+fn held(rules: Rules, term: Option<Term>) -> World {
     let mut world = with_seats(rules, 1);
     let mut license = seats("bought", "review", 1, 0);
     license.terms.extend(term);
@@ -55,7 +56,7 @@ fn held(rules: u32, term: Option<Term>) -> World {
     world
 }
 
-fn borrowed(rules: u32, term: Option<Term>) -> World {
+fn borrowed(rules: Rules, term: Option<Term>) -> World {
     let mut world = held(rules, term);
     accept(&mut world, "ann", borrow(WEEK_MS));
     world

@@ -14,6 +14,7 @@ use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, signed, stamp};
 
 /// A world of `slaves` slaves that all reported today, with `pools` sized pools and the automatic one, all over quota.
@@ -192,7 +193,7 @@ fn a_replacement_is_installed_when_the_license_limit_is_reached() {
     for license in (2..MAX_LICENSES).map(bare).chain([issue(1), redis("first")]) {
         assert!(matches!(install(license), Outcome::Done(_)));
     }
-    let full = Outcome::Refused(Refusal::TooMany { what: "licenses".into(), limit: MAX_LICENSES as u64 });
+    let full = Outcome::Refused(Refusal::TooMany { what: Word::LICENSES, limit: MAX_LICENSES as u64 });
     assert_eq!(install(bare(0)), full);
     assert!(matches!(install(redis("second")), Outcome::Done(_)), "it takes the place of the first");
     assert!(matches!(install(issue(2)), Outcome::Done(_)), "it supersedes the first issue");

@@ -1,20 +1,23 @@
-//! Golden checkpoints of a state that has every kind of data. They must stay loadable forever.
+//! Golden checkpoints, which must stay loadable forever. Together with those of the releases, they contain every kind of
+//! chunk, which the replica's `tests/released.rs` checks.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
+use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Level;
-use quartermaster_core::domain::state::{FIRST_RULES, State};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_testkit::world::{DAY_MS, World, report};
+use quartermaster_testkit::world::{DAY_MS, START, World, license, report, restore, system};
 
 use crate::golden::{golden_lines, list};
 
-/// A state with something of every kind.
+/// Returns a state with the kinds of data that the first release had.
 fn state() -> World {
     let mut world = World::licensed_under(FIRST_RULES, 100);
     let token = UserCommand::CreateToken {
@@ -73,6 +76,35 @@ fn group(world: &mut World) {
     world.run(world.admin(), Command::User(command));
 }
 
+/// Returns a state with the kinds of data that no release's checkpoint has.
+fn state_under_rules_15() -> State {
+    let mut world = World::licensed_under(RULES_15, 100);
+    let install = |name, expires| {
+        let license = License { expires: Moment(expires), ..license(name, 10) };
+        Command::InstallLicense { license: Box::new(license), replaced: None }
+    };
+    let run = |world: &mut World, actor, command| {
+        let outcome = world.run(actor, command);
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    };
+
+    let admin = world.admin();
+    run(&mut world, admin.clone(), install("removed", START + 1_000));
+    run(&mut world, admin.clone(), install("accepted", START + DAY_MS / 4));
+    let accepted = vec![license("accepted", 10).id];
+    run(&mut world, admin.clone(), Command::AcceptExpiry { licenses: accepted, undo: false });
+    world.now += 60_000;
+    run(&mut world, admin, Command::RemoveLicense { license: license("removed", 10).id });
+
+    let from = world.ledger.state.cluster_id.clone();
+    run(&mut world, system(), Command::RestoreCluster(Box::new(RestoreCluster { from, ..restore() })));
+    let reset = UserCommand::ResetAdmin { request: [3; 32], name: "ann".into(), password: "$argon2id$new".into() };
+    run(&mut world, system(), Command::User(reset));
+    let lockout = UserCommand::LockOut { user: "admin".into(), address: "::1".into(), for_ms: 60_000 };
+    run(&mut world, system(), Command::User(lockout));
+    world.ledger.state
+}
+
 /// The first release's checkpoint. Earlier numbers were of builds before it.
 const FIRST_CHECKPOINT: usize = 8;
 
@@ -105,4 +137,14 @@ fn every_checkpoint_that_was_ever_written_is_loaded_and_written_again_unchanged(
     }
     let last = load(known.last().expect("there are checkpoints"));
     assert!(last == state, "the checkpoint is of the state that it was written from");
+}
+
+#[test]
+fn the_checkpoint_of_rules_15_is_loaded_and_written_again_unchanged() {
+    let state = state_under_rules_15();
+    let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
+    let golden: Vec<_> = golden_lines("checkpoint-rules-15", &today).into_iter().map(|(_, chunk)| chunk).collect();
+
+    assert_eq!(encode_chunks(&state).collect::<Vec<_>>(), golden);
+    assert!(load(&golden) == state, "the checkpoint is of the state that it was written from");
 }

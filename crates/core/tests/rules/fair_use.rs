@@ -14,11 +14,13 @@ use quartermaster_core::domain::fair_use::{self, Consumption, Entry, Limit};
 use quartermaster_core::domain::job::{JobCommand, Kind, NewJob};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::{Description, Meter, SourceCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_8};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 
@@ -33,7 +35,7 @@ const TOO_MANY_IDS: ReportStatus = ReportStatus::Refused(ReportRefusal::TooManyR
 
 /// Has reporters `idx1` and `idx7` that are bound to slaves of their names, unbound reporters `fleet` and `other`, a
 /// holder of seats `ci`, and a viewer `guest`.
-fn world(rules: u32) -> World {
+fn world(rules: Rules) -> World {
     let mut world = World::licensed_under(rules, 1_000);
     let bound = ["idx1", "idx7"].map(|name| (name, "reporter", Some(name.into())));
     let unbound = [("fleet", "reporter"), ("other", "reporter"), ("ci", "seat_holder"), ("guest", "viewer")];
@@ -369,7 +371,7 @@ fn one_accounts_jobs_leave_room_for_those_of_others() {
         assert!(world.batch(&jobs).iter().all(|applied| is_done(&applied.record.outcome)));
     }
     run(&mut world, "ci", Command::Job(JobCommand::Cancel { key: "1-99".into() }));
-    let full = Refusal::TooMany { what: "jobs of one user".into(), limit: 100_000 };
+    let full = Refusal::TooMany { what: Word::JOBS_OF_USER, limit: 100_000 };
     assert_eq!(run(&mut world, "ci", job(1, 100)), Outcome::Refused(full));
     run(&mut world, "admin", checkout());
     assert!(is_done(&run(&mut world, "admin", job(1_001, 0))));

@@ -16,7 +16,7 @@ use quartermaster_core::domain::gate::{Entry, GateCommand, GateEvent};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_11};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::PastDemand;
@@ -181,7 +181,7 @@ fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
 
 #[test]
 fn transient_slaves_expire_without_agents_only_under_the_new_rules() {
-    for (rules, remaining) in [(11, 1_200), (NEWEST_RULES, 0)] {
+    for (rules, remaining) in [(RULES_11, 1_200), (NEWEST_RULES, 0)] {
         let mut world = World::licensed_under(rules, 100);
         let pod = |number| Report { epoch: "qm-transient:e".into(), ..report(&format!("pod-{number}"), 1, 0) };
         world.run(world.admin(), Command::ReportUsage { reports: (0..1_200).map(pod).collect::<Vec<_>>().into() });

@@ -25,6 +25,7 @@ use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name, Set, hex};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::binding::{Binding, Count, Holders};
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
@@ -33,12 +34,13 @@ use quartermaster_core::domain::slave::{Level, Range, ReportRefusal, ReportStatu
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::batch::encode_batch;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
 use quartermaster_core::domain::usage::batch::{CountedBatch, ReportBatch};
 use quartermaster_core::domain::version::{Condition, Conditional};
 use quartermaster_testkit::world::{
-    START, decode_batch, init, issuer, license, report, restore, source_description, source_events, source_reading,
-    source_verdict, stamp, system,
+    START, decode_batch, init, issuer, license, report, restore, rules_since, source_description, source_events,
+    source_reading, source_verdict, stamp, system,
 };
 use smallvec::smallvec;
 
@@ -104,10 +106,10 @@ fn events() -> Vec<Event> {
             name: "test".into(),
             settings: settings.clone(),
             calendar,
-            rules: 1,
+            rules: Rules::new(1),
         },
         Event::SettingsChanged { settings },
-        Event::RulesAdopted { rules: 2 },
+        Event::RulesAdopted { rules: Rules::new(2) },
         Event::KeyTrusted { key: issuer() },
         Event::KeyDistrusted { key: issuer().id },
         Event::LicenseInstalled { license: Box::new(license("one", 100)) },
@@ -297,7 +299,7 @@ pub(crate) fn backup() -> Backup {
 /// One record with each outcome, and some refusals with realistic values.
 fn records() -> Vec<(&'static str, Record)> {
     let refused = [
-        Refusal::RuleBroken { what: "x".into() },
+        Refusal::RuleBroken { what: codec::decode(1, &codec::encode(1, &"x")).expect("any string is a word") },
         Refusal::QuotaBeyondStack { asked_bytes: 71, free_bytes: 70 },
         Refusal::NodeWasRemoved { node: 2 },
         Refusal::SlaveReportedToday { slave: "S1".into() },
@@ -312,8 +314,8 @@ fn records() -> Vec<(&'static str, Record)> {
         Refusal::RestrictedToken,
         Refusal::Oidc(OidcRefusal::LastPassword { user: "ann".into() }),
         Refusal::SeatTokenOnly { id: 7 },
-        Refusal::ChangedMeanwhile { what: "pool".into(), name: "web".into() },
-        Refusal::NameTaken { what: "role".into(), name: "ops".into() },
+        Refusal::ChangedMeanwhile { what: Word::POOL, name: "web".into() },
+        Refusal::NameTaken { what: Word::ROLE, name: "ops".into() },
         Refusal::NoSuchSource { source: "lm".into() },
         Refusal::BorrowBeyondLicense { seat_type: "sim".into(), longest_ms: 60_000 },
         Refusal::ReadingStale {
@@ -507,7 +509,7 @@ fn every_record_and_batch_that_was_ever_written_is_read_and_written_again_unchan
         let encode =
             |rules| encode_batch(&stamp, &intents.iter().map(|intent| intent.encode(rules)).collect::<Vec<_>>());
         assert!(
-            (FIRST_RULES..=NEWEST_RULES).any(|rules| encode(rules) == bytes),
+            rules_since(FIRST_RULES).into_iter().any(|rules| encode(rules) == bytes),
             "{name}: some rules write these bytes"
         );
     }

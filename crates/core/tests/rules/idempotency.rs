@@ -9,6 +9,7 @@ use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::gate::agent::CheckIn;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_core::domain::time::Moment;
@@ -19,7 +20,7 @@ use crate::fair_use::{assert_is_restored, checkout};
 /// The documented size of each table.
 const TABLE_KEYS: u64 = 200_000;
 
-fn world(rules: u32) -> World {
+fn world(rules: Rules) -> World {
     let mut world = World::licensed_under(rules, 1 << 40);
     let license = Box::new(seats("seats", "review", 9, 0));
     world.run(world.admin(), Command::InstallLicense { license, replaced: None });
@@ -157,7 +158,7 @@ fn only_reports_under_rules_10_are_recorded_with_a_short_hash() {
 
 /// Fills the table with this many keys of each account in turn, and sends one more request. Returns the indexes of the
 /// accounts that have lost their oldest key.
-fn displaced(rules: u32, accounts: &[u64]) -> Vec<usize> {
+fn displaced(rules: Rules, accounts: &[u64]) -> Vec<usize> {
     let mut world = world(rules);
     let state = &mut world.ledger.state;
     for (account, keys) in accounts.iter().enumerate() {

@@ -9,6 +9,7 @@ use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6, RULES_7};
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_testkit::world::{World, issuer, seats};
 
@@ -64,7 +65,7 @@ fn a_license_has_more_than_sixteen_terms_only_since_rules_7() {
     let mut license = issue(None, 1);
     license.terms.extend((1..64).flat_map(|number| seats("", &format!("type {number}"), 1, 0).terms));
     assert!(license.needs_rules_7());
-    let refusal = Refusal::OutOfRange { what: "terms".into(), asked: 64, least: 0, most: 16 };
+    let refusal = Refusal::OutOfRange { what: Word::TERMS, asked: 64, least: 0, most: 16 };
     assert_eq!(install(&mut with_seats(RULES_6, 1), license.clone()), Err(refusal));
     assert_eq!(install(&mut with_seats(RULES_7, 1), license), Ok(1));
 }

@@ -5,6 +5,7 @@ use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Class, Command};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::event::{Event, ReportCounted};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{
     MAX_CLOSED_EPOCHS, MAX_OPEN_EPOCHS, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, Report, ReportRefusal, ReportStatus,
 };
@@ -28,7 +29,7 @@ pub(crate) fn sample_event() -> Event {
 }
 
 /// Slave `s` has sent report 1 on the first day, which is now ten days ago.
-fn after_holiday(rules: u32) -> World {
+fn after_holiday(rules: Rules) -> World {
     let mut world = World::licensed_under(rules, 100);
     send(&mut world, "", 1);
     pass_days(&mut world, 10);

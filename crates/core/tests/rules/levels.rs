@@ -5,17 +5,18 @@ use proptest::prelude::*;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::Term;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{Level, Report};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_12, RULES_13, RULES_14};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::accounting::missing_data;
-use quartermaster_testkit::world::{DAY_MS, World, license, report, system};
+use quartermaster_testkit::world::{DAY_MS, World, license, report, rules_since, system};
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn world(rules: u32) -> World {
+fn world(rules: Rules) -> World {
     World::licensed_under(rules, 100)
 }
 
@@ -138,7 +139,7 @@ fn only_a_final_star_in_a_sourcetype_is_a_wildcard() {
 proptest! {
     #[test]
     fn levels_agree_with_the_list_of_all_reports(
-        rules in RULES_13..=NEWEST_RULES,
+        rules in proptest::sample::select(rules_since(RULES_13)),
         steps in vec((0..3_u8, prop::option::weighted(0.9, 1..8_u64), any::<bool>(), prop::bool::weighted(0.2)), 1..25),
     ) {
         let world = &mut world(rules);

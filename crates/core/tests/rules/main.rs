@@ -37,6 +37,7 @@ mod shared_queue;
 mod signing;
 mod stored_commands;
 mod stored_variants;
+mod stored_words;
 mod surveys;
 mod tokens;
 mod upgrade;

@@ -5,6 +5,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10, RULES_11};
@@ -22,7 +23,7 @@ struct Site {
 }
 
 impl Site {
-    fn new(rules: u32, seats: u64) -> Site {
+    fn new(rules: Rules, seats: u64) -> Site {
         let mut world = with_seats(rules, seats);
         holder(&mut world, "ann");
         Site { world }
@@ -87,7 +88,7 @@ fn change_password() -> Command {
 
 /// Returns a site with seats that were taken with an API token (1), a restricted one (2), the password (3), a login (4),
 /// an API token that is now revoked (5), and one that has now expired (6).
-fn with_every_origin(rules: u32) -> Site {
+fn with_every_origin(rules: Rules) -> Site {
     let mut site = Site::new(rules, 6);
     let api = site.create_token(TokenKind::Api, DAY_MS);
     let restricted = site.create_token(TokenKind::Restricted, DAY_MS);

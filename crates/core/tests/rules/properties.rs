@@ -13,6 +13,7 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::Loader;
@@ -35,15 +36,16 @@ fn load(mut bytes: &[u8]) -> Ledger {
 /// The rules under which a history begins, and the upgrades within it.
 #[derive(Debug, Clone)]
 pub(crate) struct Versions {
-    first: u32,
+    first: Rules,
     /// Where each upgrade is among the intents of the history, and the rules that it adopts.
-    upgrades: Vec<(Index, u32)>,
+    upgrades: Vec<(Index, Rules)>,
 }
 
 /// Generates any versions, but most often the newest, which users run, and the first, which differ most from them.
 pub(crate) fn versions() -> impl Strategy<Value = Versions> {
-    let first = prop_oneof![Just(NEWEST_RULES), Just(FIRST_RULES), FIRST_RULES..NEWEST_RULES];
-    let target = prop_oneof![Just(NEWEST_RULES), FIRST_RULES..NEWEST_RULES];
+    let older = || (FIRST_RULES.number()..NEWEST_RULES.number()).prop_map(Rules::new);
+    let first = prop_oneof![Just(NEWEST_RULES), Just(FIRST_RULES), older()];
+    let target = prop_oneof![Just(NEWEST_RULES), older()];
     (first, vec((any::<Index>(), target), 0..4)).prop_map(|(first, upgrades)| Versions { first, upgrades })
 }
 
@@ -59,7 +61,7 @@ pub(crate) fn check_history_with(versions: &Versions, mut steps: Vec<Step>) {
     check_history(versions.first, &steps);
 }
 
-pub(crate) fn check_history(rules: u32, steps: &[Step]) {
+pub(crate) fn check_history(rules: Rules, steps: &[Step]) {
     let (world, halfway) = run(rules, steps);
     let digest = world.ledger.state_digest();
 
@@ -98,7 +100,7 @@ pub(crate) fn check_history(rules: u32, steps: &[Step]) {
 
 /// Records are numbered from 1 without gaps, each continues the hash chain, and no rule panicked.
 fn chain(world: &World) {
-    let (mut heads, mut rules) = (Heads::default(), 0);
+    let (mut heads, mut rules) = (Heads::default(), Rules::default());
     let mut at = Moment(0);
     for (stored, seq) in world.journal.iter().zip(1..) {
         let record = Record::decode(&stored.bytes).expect("the journal holds records");

@@ -6,9 +6,11 @@ use quartermaster_core::domain::fair_use::repeats::MAX_REPEATS;
 use quartermaster_core::domain::gate::policy::PolicyChange;
 use quartermaster_core::domain::pool::CreatePool;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::Binding;
 use quartermaster_core::domain::state::{RULES_9, RULES_10};
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_testkit::world::{World, system};
 
 use crate::oidc::{create_user, identity, oidc, rule, trust};
@@ -22,8 +24,8 @@ fn a_refused_request_keeps_its_numbers_whichever_fields_it_has() {
     let binding = Binding { source: "lm".into(), feature: "f".into(), spare: 7 };
     let bind = Command::Seat(SeatCommand::Bind { seat_type: "review".into(), binding, reservations: Some(Vec::new()) });
 
-    for (command, number) in [(pool, "quota_bytes"), (bind, "spare")] {
-        for (rules, expected) in [(RULES_9, vec![]), (RULES_10, vec![(number.into(), 7)])] {
+    for (command, number) in [(pool, Word::QUOTA_BYTES), (bind, Word::SPARE)] {
+        for (rules, expected) in [(RULES_9, vec![]), (RULES_10, vec![(number, 7)])] {
             let mut world = with_seats(rules, 1);
             let mut intent = world.intent(world.admin(), None, command.clone());
             intent.origin = Some(Box::default());
@@ -34,7 +36,7 @@ fn a_refused_request_keeps_its_numbers_whichever_fields_it_has() {
     }
 }
 
-fn with_a_person(rules: u32) -> World {
+fn with_a_person(rules: Rules) -> World {
     let mut world = with_seats(rules, 1);
     world.run(world.admin(), create_user("ann", "viewer"));
     world.run(

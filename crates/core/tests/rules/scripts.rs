@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_testkit::recording::{Playback, check_directory};
 
 use crate::script::Script;
@@ -15,7 +16,7 @@ fn every_script_gives_its_expected_output() {
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-fn play(rules: u32, text: &str) -> Playback {
+fn play(rules: Rules, text: &str) -> Playback {
     let mut script = Script::under(rules);
     let result = goldenscript::generate(&mut script, text);
     let text = result.unwrap_or_else(|error| panic!("{error}, under rules {rules}, in this script:\n{text}"));

@@ -5,9 +5,10 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
@@ -20,7 +21,7 @@ const PLACE: u64 = 60_000;
 const HOUR: u64 = 3_600_000;
 
 /// Returns a world with the given number of `review` seats, of which one may be borrowed.
-pub(crate) fn with_seats(rules: u32, count: u64) -> World {
+pub(crate) fn with_seats(rules: Rules, count: u64) -> World {
     let mut world = World::under(rules);
     world.run(
         world.admin(),
@@ -100,7 +101,7 @@ fn an_outage_extends_leases_and_queue_entries_but_not_borrows() {
 
 #[test]
 fn under_rules_6_an_outage_ends_leases() {
-    let mut world = with_seats(6, 1);
+    let mut world = with_seats(RULES_6, 1);
     run(&mut world, checkout(1));
     outage(&mut world, HOUR);
     assert_eq!(left(&world), []);

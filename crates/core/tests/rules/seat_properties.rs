@@ -9,7 +9,6 @@ use quartermaster_core::domain::command::{Command, CommandKind};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;

@@ -5,8 +5,9 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
 use quartermaster_testkit::world::{World, issuer, license};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
@@ -31,7 +32,7 @@ fn create_token(user: &str, kind: TokenKind, hash: u8) -> Command {
 }
 
 /// Returns the outcome of a command that is sent with the token of the first of the administrator's two seats.
-fn with_token(rules: u32, command: &Command) -> Outcome {
+fn with_token(rules: Rules, command: &Command) -> Outcome {
     let mut world = with_seats(rules, 3);
     (1..=2).for_each(|number| drop(world.run(world.admin(), Command::Seat(checkout(number)))));
     world.run(token_of(&world, 1), command.clone())
@@ -52,7 +53,7 @@ fn a_seat_token_cannot_create_credentials_or_affect_other_seats() {
     let password = Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into() });
     let tokens = [TokenKind::Api, TokenKind::Session].map(|kind| create_token("admin", kind, 9));
     for command in about(2).into_iter().chain(tokens).chain([password, Command::Seat(checkout(3))]) {
-        assert!(is_done(&with_token(6, &command)), "{command:?}");
+        assert!(is_done(&with_token(RULES_6, &command)), "{command:?}");
         assert_eq!(with_token(NEWEST_RULES, &command), Outcome::Refused(Refusal::SeatTokenOnly { id: 1 }));
     }
 }
@@ -76,7 +77,7 @@ fn a_seat_token_has_its_users_rights_except_management() {
 
 #[test]
 fn disabling_a_user_ends_logins_even_if_done_before_the_upgrade() {
-    for rules in [6, NEWEST_RULES] {
+    for rules in [RULES_6, NEWEST_RULES] {
         let mut world = with_seats(rules, 1);
         holder(&mut world, "ann");
         let logins = [create_token("ann", TokenKind::Session, 8), Command::Seat(checkout(1))];

@@ -11,7 +11,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::stored::batch::encode_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment, Stamp};
@@ -47,7 +47,7 @@ fn set(world: &mut World, to: u64, open: u64) -> Outcome {
 
 #[test]
 fn no_backup_counts_with_a_future_date() {
-    for (rules, dated) in [(6, None), (NEWEST_RULES, Some(Moment(START + HOUR)))] {
+    for (rules, dated) in [(RULES_6, None), (NEWEST_RULES, Some(Moment(START + HOUR)))] {
         let mut world = World::under(rules);
         world.now += 31 * DAY_MS;
         let at = Moment(world.now);

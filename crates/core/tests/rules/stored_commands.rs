@@ -2,6 +2,7 @@
 
 use quartermaster_core::codec;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 
 use crate::golden::golden_lines;
@@ -34,7 +35,7 @@ struct Sample {
     bytes: Vec<u8>,
     command: Command,
     /// The rules version of the first release that can decode it.
-    rules: u32,
+    rules: Rules,
 }
 
 /// Returns a sample of every stored variant. Zeros decode as empty fields, so a new variant is found without being listed.
@@ -55,7 +56,8 @@ fn samples() -> Vec<Sample> {
                 Err(error) => panic!("cannot make a sample of variant {position} of {name}: {error}"),
             };
 
-            let release = (FIRST_RULES..).zip(released).find(|(_, variants)| position < **variants);
+            let release =
+                (FIRST_RULES.number()..).map(Rules::new).zip(released).find(|(_, variants)| position < **variants);
             samples.push(Sample {
                 name: format!("{name}.{position}"),
                 bytes: input[..input.len() - rest.len()].to_vec(),

@@ -11,13 +11,15 @@ use quartermaster_core::domain::engine::origin::{Details, Origin, RefusedRequest
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::stored::batch::encode_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Stamp;
-use quartermaster_testkit::world::{START, World, decode_batch, report, restore, seats, stamp, system};
+use quartermaster_testkit::world::{NEXT_RULES, START, World, decode_batch, report, restore, seats, stamp, system};
 
 use crate::golden::{backup, golden_lines};
 
@@ -53,7 +55,7 @@ fn upgraded() -> World {
     upgraded_to(NEWEST_RULES)
 }
 
-fn upgraded_to(rules: u32) -> World {
+fn upgraded_to(rules: Rules) -> World {
     let mut world = World::licensed_under(FIRST_RULES, 70);
     assert_eq!(world.ledger.state.rules, FIRST_RULES, "a cluster begins as the first release begins it");
     let upgrade = world.run(system(), Command::UpgradeRules { rules });
@@ -68,7 +70,7 @@ fn audit_records_hold_the_origin_the_reason_and_the_refused_request() {
 
     let mut world = upgraded();
     let refused = requested(&mut world, too_large());
-    let asked = RefusedRequest { object: "p1".into(), numbers: vec![("quota_bytes".into(), 71)] };
+    let asked = RefusedRequest { object: "p1".into(), numbers: vec![(Word::QUOTA_BYTES, 71)] };
     assert!(matches!(refused.outcome, Outcome::Refused(Refusal::QuotaBeyondStack { .. })), "{refused:?}");
     assert_eq!(refused.details, Some(Box::new(Details { origin: origin(), refused_request: Some(asked) })));
     let done = requested(&mut world, Command::ActivateGroup { group: "Enterprise".into() });
@@ -105,21 +107,21 @@ fn a_record_can_be_left_out_of_the_audit_chain_and_the_rest_still_be_checked() {
 #[test]
 fn refusals_of_the_first_release_are_unchanged() {
     let mut world = World::under(FIRST_RULES);
-    let asked = world.run(world.admin(), Command::AdoptRules { rules: 6 });
+    let asked = world.run(world.admin(), Command::AdoptRules { rules: RULES_6 });
     assert_eq!(asked, Outcome::Refused(Refusal::RulesUnknown { asked: 6, current: 5, newest: 5 }));
-    assert_eq!(world.ledger.state.rules, 5);
+    assert_eq!(world.ledger.state.rules, FIRST_RULES);
 }
 
 #[test]
 fn unsupported_rules_stop_the_node_with_a_message() {
     let newer = |error: Malformed| assert!(error.to_string().contains("install the newer build"), "{error}");
-    let command = Command::UpgradeRules { rules: NEWEST_RULES + 1 };
+    let command = Command::UpgradeRules { rules: NEXT_RULES };
     let id = IntentId { node: 1, run: 2, number: 3 };
     let intent = Intent { id, actor: system(), key: None, command, origin: None };
     newer(Intent::decode(&intent.encode(NEWEST_RULES)).expect_err("it may not be decided"));
 
     let mut state = World::new().ledger.state;
-    state.rules = NEWEST_RULES + 1;
+    state.rules = NEXT_RULES;
     let first = encode_chunks(&state).next().expect("a chunk");
     newer(Loader::default().take(&first).expect_err("it may not be loaded"));
 }
@@ -139,7 +141,7 @@ fn bytes_of_rules_6_stay_readable_too() {
     let mut world = upgraded_to(RULES_6);
     let record = requested(&mut world, too_large()).encode().to_vec();
     let intent = Intent { origin: Some(Box::new(origin())), ..world.intent(system(), None, too_large()) };
-    let upgrade = codec::encode(1, &Command::UpgradeRules { rules: 6 });
+    let upgrade = codec::encode(1, &Command::UpgradeRules { rules: RULES_6 });
     let now = Stamp { times_set: 1, ..stamp(START) };
     let set_time = codec::encode(1, &Command::SetTime(SetTime { to: now.at, calendar: now.calendar }));
     let schedule = ChangeSchedule { every_ms: Some(300), keep: None };

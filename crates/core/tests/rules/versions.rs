@@ -12,6 +12,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::gate::policy::PolicyChange;
 use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::Binding;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
@@ -153,7 +154,7 @@ fn accept(world: &mut World, command: Command) {
 }
 
 /// Returns a cluster in which every field has its first value.
-fn site(rules: u32) -> World {
+fn site(rules: Rules) -> World {
     let mut world = with_seats(rules, 5);
     accept(&mut world, Command::InstallLicense { license: Box::new(license("main", 1_000)), replaced: None });
     world.run(world.admin(), Command::ReportUsage { reports: vec![report("S1", 1, 1)].into() });
@@ -187,7 +188,7 @@ pub(crate) fn web_pool(bytes: u64) -> CreatePool {
 }
 
 /// Gives each field in `order` its other value, and returns the fields whose object kept its version.
-fn unversioned_fields(rules: u32, order: impl IntoIterator<Item = usize>) -> BTreeSet<&'static str> {
+fn unversioned_fields(rules: Rules, order: impl IntoIterator<Item = usize>) -> BTreeSet<&'static str> {
     let mut world = site(rules);
     let edits = [edits(0), edits(1)];
     let mut choices = BTreeMap::new();

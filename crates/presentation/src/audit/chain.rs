@@ -6,6 +6,7 @@ use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::Heads;
 
 use super::{VerifyError, invalid};
@@ -18,7 +19,7 @@ pub struct Chain {
     /// The chain's head after that record.
     pub head: Hash,
     /// The rules version after that record.
-    pub rules: u32,
+    pub rules: Rules,
 }
 
 impl Chain {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::rules::Rules as _;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::vendor::product;
@@ -185,7 +185,12 @@ impl<'a> Plan<'a> {
     }
 
     /// Applies the user's choices, and returns the obstacles that remain. The plan can be carried out if there are none.
-    pub fn decide(&mut self, choices: &Choices, installed: &[License], rules: u32) -> Result<Vec<Obstacle>, Obstacle> {
+    pub fn decide(
+        &mut self,
+        choices: &Choices,
+        installed: &[License],
+        rules: Rules,
+    ) -> Result<Vec<Obstacle>, Obstacle> {
         for id in &choices.instead_of {
             self.replace(id)?;
         }
@@ -315,7 +320,7 @@ fn possible_double(original: &Original, other: &License) -> Obstacle {
     Obstacle::new(ObstacleKind::PossibleDouble { id: other.id.clone(), can_replace_now }, message)
 }
 
-fn check_replacement(original: &Original, new: &License, old: &License, rules: u32) -> Result<(), Obstacle> {
+fn check_replacement(original: &Original, new: &License, old: &License, rules: Rules) -> Result<(), Obstacle> {
     let message = format!("{} cannot replace {}", original.describe(), name_and_id(old));
     if leaves_gap(new, old) {
         return Err(Obstacle::new(ObstacleKind::Gap, format!("{message} before it has begun")));

@@ -6,6 +6,7 @@
 //! For example, a write that was refused because `lease_ms` was 7200000 is shown as "the lease must be between …, not
 //! 2h". The command line says `--lease` instead of "the lease".
 
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_types::api::Percent;
 use quartermaster_types::{duration, quantity};
 
@@ -23,8 +24,8 @@ enum Unit {
 
 /// A value whose range is checked.
 struct Quantity {
-    /// The exact name in the refusal. Some refusals have a whole phrase there.
-    field: &'static str,
+    /// The name in the refusal.
+    field: Word,
     /// The name in the console, in configuration files and in the journal.
     label: &'static str,
     /// The name on the command line.
@@ -32,33 +33,28 @@ struct Quantity {
     unit: Unit,
 }
 
-const fn quantity(field: &'static str, label: &'static str, flag: &'static str, unit: Unit) -> Quantity {
+const fn quantity(field: Word, label: &'static str, flag: &'static str, unit: Unit) -> Quantity {
     Quantity { field, label, flag, unit }
 }
 
 /// The values that people enter, other than the cluster's settings.
 const QUANTITIES: &[Quantity] = &[
-    quantity("lease_ms", "the lease", "--lease", Unit::Milliseconds),
-    quantity("place_ms", "the queue lease", "--place", Unit::Milliseconds),
-    quantity("borrow_ms", "the longest borrow period", "--borrow-for", Unit::Milliseconds),
-    quantity("for_ms", "the duration", "--for", Unit::Milliseconds),
-    quantity("ttl_ms", "the lifetime", "--ttl", Unit::Milliseconds),
-    quantity("spare", "the number of spare seats", "--spare", Unit::Count),
-    quantity("close_at, in hundredths of a percent,", "the closing threshold", "--close-at", Unit::HundredthsOfPercent),
+    quantity(Word::LEASE_MS, "the lease", "--lease", Unit::Milliseconds),
+    quantity(Word::PLACE_MS, "the queue lease", "--place", Unit::Milliseconds),
+    quantity(Word::BORROW_MS, "the longest borrow period", "--borrow-for", Unit::Milliseconds),
+    quantity(Word::FOR_MS, "the duration", "--for", Unit::Milliseconds),
+    quantity(Word::TTL_MS, "the lifetime", "--ttl", Unit::Milliseconds),
+    quantity(Word::SPARE, "the number of spare seats", "--spare", Unit::Count),
+    quantity(Word::CLOSE_AT, "the closing threshold", "--close-at", Unit::HundredthsOfPercent),
     quantity(
-        "near_at, in hundredths of a percent and below close_at,",
+        Word::NEAR_AT,
         "the warning threshold, which is below the closing threshold,",
         "--near-at, which is below --close-at,",
         Unit::HundredthsOfPercent,
     ),
+    quantity(Word::OPENING_HOURS, "the time until the opening ends", "the time from now to --until", Unit::Hours),
     quantity(
-        "the hours from now to the end of the opening",
-        "the time until the opening ends",
-        "the time from now to --until",
-        Unit::Hours,
-    ),
-    quantity(
-        "the bytes that all adjustments subtract from this pool and day",
+        Word::SUBTRACTED_BYTES,
         "the total that is subtracted from this pool and day",
         "--subtract, together with the other adjustments of this pool and day,",
         Unit::Bytes,
@@ -133,13 +129,20 @@ impl RangeError<'_> {
     }
 
     fn quantity(&self) -> Option<&'static Quantity> {
-        QUANTITIES.iter().find(|quantity| quantity.field == self.field)
+        QUANTITIES.iter().find(|quantity| quantity.field.as_str() == self.field)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_setting_is_found_by_a_stored_word() {
+        for setting in SETTINGS {
+            assert!(Word::TABLE.iter().any(|(_, text)| *text == setting.field()), "{setting:?}");
+        }
+    }
 
     #[test]
     fn a_field_without_a_flag_still_gets_words_and_units() {

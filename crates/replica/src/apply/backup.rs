@@ -86,20 +86,21 @@ impl Drop for BackupFiles {
 /// cancelled.
 pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let copied = host::spawn(copy_files(Arc::clone(shared))).await;
-    copied.unwrap_or_else(|error| Err(Unavailable::NotServing(error.to_string())))
+    copied.unwrap_or_else(|error| Err(Unavailable::Internal(error.to_string())))
 }
 
 async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
-    let permit = Arc::clone(&shared.backups.permits).try_acquire_owned().map_err(|_exhausted| Unavailable::Busy)?;
-    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "backup");
-    let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("cannot create a backup: {error}"));
+    let permit =
+        Arc::clone(&shared.storage.backups.permits).try_acquire_owned().map_err(|_exhausted| Unavailable::Busy)?;
+    let dir = shared.storage.snapshots.fresh_dir(&shared.storage.dirs.snapshots(), "backup");
+    let failed = |error: &dyn std::fmt::Display| Unavailable::Internal(format!("cannot create a backup: {error}"));
 
-    let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
-    *shared.backups.latest.lock() = Some(dir.clone());
+    let position = shared.storage.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
+    *shared.storage.backups.latest.lock() = Some(dir.clone());
 
     // Create the value before its digest is known, so that an error below drops it and removes the directory.
     let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _permit: permit };
-    let last = shared.journal.fetch(position.seq).await.map_err(|error| failed(&error))?;
+    let last = shared.storage.journal.fetch(position.seq).await.map_err(|error| failed(&error))?;
     files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;
     Ok(files)
 }

@@ -23,7 +23,7 @@ use super::journal::{JournalError, Position};
 use super::kept_checkpoints;
 use crate::host::{self, Receiver, SyncSender, sync_channel};
 use crate::log::LogId;
-use crate::node::shared::Shared;
+use crate::node::shared::{Shared, Storage};
 use crate::node::tasks::stop_on_panic;
 use crate::read::published_state::FrozenState;
 use crate::store::StateDb;
@@ -145,7 +145,7 @@ impl Flusher {
             flush_policy,
             written: None,
             last_flush: Instant::now(),
-            flushed_membership: *shared.journal.position().membership.log_id(),
+            flushed_membership: *shared.storage.journal.position().membership.log_id(),
             last_checkpoint: Instant::now(),
             // All nodes apply the same entries, so without an offset they would all checkpoint and slow down at once.
             checkpoint_offset: flush_policy.checkpoint_bytes / PHASES * (shared.node % PHASES),
@@ -157,7 +157,7 @@ impl Flusher {
         let supervised = Arc::clone(shared);
         let run = move || stop_on_panic(&supervised, "write-behind", || worker.run(&orders));
         let thread = host::spawn_thread("write-behind", run)?;
-        *shared.flusher.thread.lock() = Some(thread);
+        *shared.storage.flusher.thread.lock() = Some(thread);
         Ok(())
     }
 
@@ -238,7 +238,7 @@ impl ExtraSchedule {
     /// Returns true if the state is small and the log has grown enough.
     fn is_due(&mut self, shared: &Shared) -> bool {
         if self.bytes.is_none() {
-            self.bytes = newest_checkpoint_bytes(shared).ok();
+            self.bytes = newest_checkpoint_bytes(&shared.storage).ok();
         }
         let Some(bytes) = self.bytes else { return false };
         if bytes > MAX_SMALL_STATE_BYTES {
@@ -252,8 +252,8 @@ impl ExtraSchedule {
 }
 
 /// Returns the size of the newest checkpoint.
-fn newest_checkpoint_bytes(shared: &Shared) -> Result<u64, JournalError> {
-    shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
+fn newest_checkpoint_bytes(storage: &Storage) -> Result<u64, JournalError> {
+    storage.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
 }
 
 impl Worker {
@@ -262,7 +262,7 @@ impl Worker {
             match orders.recv_timeout(self.flush_policy.write) {
                 Ok(Order::Snapshot(dir, done)) => {
                     let result = self.flush_all().and_then(|position| {
-                        self.shared.journal.with_db(|db| db.snapshot_to(&dir))?;
+                        self.shared.storage.journal.with_db(|db| db.snapshot_to(&dir))?;
                         Ok(position)
                     });
                     ignore(done.send(result));
@@ -284,7 +284,7 @@ impl Worker {
     fn tick(&mut self) {
         // A membership change is flushed at once. After a crash, the node compares its journal with its peers' before
         // it votes, and for that the database must already have the members and the first record.
-        let has_new_members = *self.shared.journal.position().membership.log_id() != self.flushed_membership;
+        let has_new_members = *self.shared.storage.journal.position().membership.log_id() != self.flushed_membership;
         let is_flush_due = has_new_members || self.last_flush.elapsed() >= self.flush_policy.flush;
         let written = if is_flush_due { self.flush().map(drop) } else { self.write() };
         if let Err(error) = written {
@@ -292,7 +292,7 @@ impl Worker {
             return;
         }
 
-        let has_day_starts = !self.shared.flusher.day_starts.lock().is_empty();
+        let has_day_starts = !self.shared.storage.flusher.day_starts.lock().is_empty();
         match self.is_regular_checkpoint_due() {
             Ok(true) => self.checkpoint(),
             Ok(false) if self.is_writing_checkpoint() => {}
@@ -326,7 +326,7 @@ impl Worker {
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
         }
-        Ok(self.flush_policy.is_checkpoint_due(grown, since, newest_checkpoint_bytes(&self.shared)?))
+        Ok(self.flush_policy.is_checkpoint_due(grown, since, newest_checkpoint_bytes(&self.shared.storage)?))
     }
 
     fn staggered_log_bytes(&self) -> u64 {
@@ -337,17 +337,17 @@ impl Worker {
     /// idle cluster does not create a database file with every flush. After a crash, those log entries are replayed.
     /// They span at most an hour, because even an idle cluster writes a record that often.
     fn write(&mut self) -> Result<(), JournalError> {
-        let applied = self.shared.journal.position();
+        let applied = self.shared.storage.journal.position();
         let is_outdated = |written: &Position| written.seq != applied.seq || written.membership != applied.membership;
         if self.written.as_ref().is_none_or(is_outdated) {
-            self.written = Some(self.shared.journal.write_tail()?);
+            self.written = Some(self.shared.storage.journal.write_tail()?);
         }
         Ok(())
     }
 
     /// Flushes everything that has been applied, including log entries that produced no record.
     fn flush_all(&mut self) -> Result<Position, JournalError> {
-        self.written = Some(self.shared.journal.write_tail()?);
+        self.written = Some(self.shared.storage.journal.write_tail()?);
         self.flush()
     }
 
@@ -355,13 +355,13 @@ impl Worker {
         self.write()?;
 
         let started = Instant::now();
-        host::flush_database(|| self.shared.journal.with_db(|db| db.flush()))?;
+        host::flush_database(|| self.shared.storage.journal.with_db(|db| db.flush()))?;
         self.last_flush = Instant::now();
 
         // The Raft log may only be purged up to this position, because it has the only durable copy of later writes.
-        let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
+        let position = self.written.clone().unwrap_or_else(|| self.shared.storage.journal.position());
         self.flushed_membership = *position.membership.log_id();
-        if self.shared.flusher.mark_flushed(&position) {
+        if self.shared.storage.flusher.mark_flushed(&position) {
             histogram!(metrics::DB_FLUSH).record(started.elapsed());
         }
         Ok(position)
@@ -407,11 +407,11 @@ fn write_newest(shared: &Shared) -> Result<(), JournalError> {
 }
 
 fn write_day_starts(shared: &Shared) -> Result<(), JournalError> {
-    let waiting = std::mem::take(&mut *shared.flusher.day_starts.lock());
+    let waiting = std::mem::take(&mut *shared.storage.flusher.day_starts.lock());
     for start in waiting {
         // The node can run without this checkpoint, so it must not fill the disk with it.
-        let space = shared.journal.with_db(StateDb::space)?;
-        if space.needed_for(newest_checkpoint_bytes(shared)?) > space.free {
+        let space = shared.storage.journal.with_db(StateDb::space)?;
+        if space.needed_for(newest_checkpoint_bytes(&shared.storage)?) > space.free {
             tracing::warn!(day = %start.state.calendar.today, "not enough disk space for the first checkpoint of a day");
             continue;
         }
@@ -427,8 +427,8 @@ fn write_checkpoint(shared: &Shared, frozen: &FrozenState) -> Result<(), Journal
     }
 
     // The checkpoint must not become valid until all the rows that it covers are in the database.
-    let position = shared.journal.write_tail()?;
-    shared.journal.with_db(|db| {
+    let position = shared.storage.journal.write_tail()?;
+    shared.storage.journal.with_db(|db| {
         let mut writer = db.begin_checkpoint(frozen.state.heads.seq)?;
         super::state::chunks(frozen, |chunk| writer.put(chunk))?;
         writer.finish()?;

@@ -13,6 +13,7 @@ use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::engine::record::StoredRecord;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Day;
 use serde::{Deserialize, Serialize};
 
@@ -212,7 +213,7 @@ impl Journal {
     }
 
     /// Appends newly applied records. Requests see them once their state is [published](crate::read::journal).
-    pub(crate) fn append(&self, records: Vec<StoredRecord>, position: Position, rules: u32) {
+    pub(crate) fn append(&self, records: Vec<StoredRecord>, position: Position, rules: Rules) {
         self.rules.require(rules);
         let mut tail = self.tail.lock();
         tail.push(records);

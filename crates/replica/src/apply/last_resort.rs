@@ -148,7 +148,7 @@ impl LastResort {
 
     /// Allows early drops only since rules version 8. Under earlier rules, a downgrade is still possible, and older
     /// versions expect the full retention period.
-    pub(super) fn may_drop(&self, rules: u32) -> Result<(), KeepReason> {
+    pub(super) fn may_drop(&self, rules: Rules) -> Result<(), KeepReason> {
         match (self.drop_when_full, rules.drops_usage_when_full()) {
             (false, _) => Err(KeepReason::TurnedOff),
             (true, false) => Err(KeepReason::OldRules),

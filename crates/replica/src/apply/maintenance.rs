@@ -76,13 +76,15 @@ impl Maintenance {
 
 /// Runs maintenance until the task is aborted. The first scrub begins at startup.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut flushed = shared.flusher.flushed.subscribe();
+    let mut flushed = shared.storage.flusher.flushed.subscribe();
     // The journal position at which the scrub continues, or `None` between two full scrubs.
     let mut scrub_from = Some(0);
     let mut last_scrub = Instant::now();
 
     while flushed.changed().await.is_ok() {
-        if shared.maintenance.is_scrub_requested.swap(false, Ordering::Relaxed) || last_scrub.elapsed() >= SCRUB_PAUSE {
+        if shared.storage.maintenance.is_scrub_requested.swap(false, Ordering::Relaxed)
+            || last_scrub.elapsed() >= SCRUB_PAUSE
+        {
             scrub_from = scrub_from.or(Some(0));
         }
 
@@ -99,7 +101,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let result = round.await;
 
         let lacks_room = matches!(result, Err(JournalError::Store(StoreError::NoRoom { .. })));
-        let lacked_room_before = std::mem::replace(&mut shared.maintenance.findings().room.skips_merges, lacks_room);
+        let lacked_room_before =
+            std::mem::replace(&mut shared.storage.maintenance.findings().room.skips_merges, lacks_room);
         match result {
             Ok(()) | Err(JournalError::Closed) => {}
             // A lack of space is logged only when it begins, and causes no delay: smaller merges can still succeed,
@@ -120,9 +123,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Fails on an I/O error other than corruption.
 pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(ScrubProgress, Damage), JournalError> {
     // Move the permit into the blocking work, which continues even if the request is cancelled.
-    let permit = Arc::clone(&shared.maintenance.requests).acquire_owned().await;
+    let permit = Arc::clone(&shared.storage.maintenance.requests).acquire_owned().await;
     let (scrubbed, _permit) = on_db(shared, move |db| Ok((db.scrub(from, REQUEST_BYTES)?, permit))).await?;
-    Ok((scrubbed, shared.maintenance.findings().damage.clone()))
+    Ok((scrubbed, shared.storage.maintenance.findings().damage.clone()))
 }
 
 /// Runs `work` on the database on a blocking thread, then records any damage that the database has found.
@@ -132,10 +135,10 @@ pub(crate) async fn on_db<T: Send + 'static>(
 ) -> Result<T, JournalError> {
     let shared = Arc::clone(shared);
     let task = host::spawn_blocking(move || {
-        shared.journal.with_db(|db| {
+        shared.storage.journal.with_db(|db| {
             let result = work(db);
             let damage = db.damage();
-            shared.maintenance.findings().damage = damage;
+            shared.storage.maintenance.findings().damage = damage;
             result
         })
     });

@@ -10,7 +10,8 @@ use quartermaster_core::domain::time::Day;
 use super::flusher::Order;
 use super::journal::{JournalError, Position};
 use super::kept_checkpoints;
-use crate::node::shared::Shared;
+use crate::node::shared::Storage;
+use crate::read::published_state::PublishedState;
 use crate::store::{Retention, StateDb, StoreError};
 use crate::types::ShortPast;
 
@@ -33,29 +34,29 @@ pub(super) enum Cause {
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub(crate) fn sweep(shared: &Shared) -> Result<(), JournalError> {
-    let published = shared.published.newest();
+pub(crate) fn sweep(storage: &Storage, published: &PublishedState) -> Result<(), JournalError> {
+    let published = published.newest();
     let settings = &published.state.settings;
     let today = published.state.calendar.today;
-    let position = shared.journal.position();
-    if shared.journal.with_db(|db| sweep_db(db, &position, settings, today))? {
+    let position = storage.journal.position();
+    if storage.journal.with_db(|db| sweep_db(db, &position, settings, today))? {
         // The next sweep can drop the rows once this checkpoint exists.
-        shared.flusher.order(Order::Checkpoint);
+        storage.flusher.order(Order::Checkpoint);
     }
-    note_short_past(shared, &position, settings, today)
+    note_short_past(storage, &position, settings, today)
 }
 
 /// Updates the node's health to show whether fewer days are retained than configured, and whether a full disk is the
 /// cause.
 pub(super) fn note_short_past(
-    shared: &Shared,
+    storage: &Storage,
     position: &Position,
     settings: &Settings,
     today: Day,
 ) -> Result<(), JournalError> {
     let (dropped, cause, audit_bytes) =
-        shared.journal.with_db(|db| Ok((dropped(db)?, last_cause(db)?, db.bytes_of(Retention::Audit))))?;
-    let mut findings = shared.maintenance.findings();
+        storage.journal.with_db(|db| Ok((dropped(db)?, last_cause(db)?, db.bytes_of(Retention::Audit))))?;
+    let mut findings = storage.maintenance.findings();
     findings.short_past = days_if_short(position, settings, today, dropped).map(|days| ShortPast { days, audit_bytes });
     findings.room.dropped_for_room = findings.short_past.is_some() && cause == Cause::NoRoom;
     Ok(())

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::engine::record::Record;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 use tokio::time::Instant;
@@ -17,7 +18,9 @@ use super::forecast::Growth;
 use super::journal::{JournalError, Position, stored};
 use super::last_resort::{DiskBudget, Goal, KeepReason, LastResort, Outcome};
 use super::{kept_checkpoints, retention};
-use crate::node::shared::Shared;
+use crate::node::shared::Storage;
+use crate::peers::Peers;
+use crate::read::published_state::PublishedState;
 use crate::store::{Ballast, Retention, StateDb, StoreError, bytes_held_by};
 use crate::types::FillsUp;
 
@@ -40,7 +43,7 @@ const HOUR_MS: u64 = 3_600_000;
 pub(crate) struct RetentionInputs {
     time: Moment,
     pub(super) calendar: Calendar,
-    pub(super) rules: u32,
+    pub(super) rules: Rules,
     pub(super) settings: Settings,
     pub(super) position: Position,
 }
@@ -74,28 +77,33 @@ impl DiskWatcher {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub(crate) fn check(&mut self, shared: &Shared) -> Result<(), JournalError> {
-        let inputs = RetentionInputs::new(&shared.published.newest().state, shared.journal.position());
-        let ballast = Ballast::of(&shared.dirs.root);
-        self.make_room(shared, &ballast, &inputs)?;
+    pub(crate) fn check(
+        &mut self,
+        storage: &Storage,
+        published: &PublishedState,
+        peers: &Peers,
+    ) -> Result<(), JournalError> {
+        let inputs = RetentionInputs::new(&published.newest().state, storage.journal.position());
+        let ballast = Ballast::of(&storage.dirs.root);
+        self.make_room(storage, peers, &ballast, &inputs)?;
         ballast.fill();
 
         if self.forecast_at.is_none_or(|at| at.elapsed() >= FORECAST_INTERVAL) {
             self.forecast_at = Some(Instant::now());
-            self.update_forecast(shared, &ballast, &inputs)?;
-            retention::note_short_past(shared, &inputs.position, &inputs.settings, inputs.calendar.today)?;
+            self.update_forecast(storage, &ballast, &inputs)?;
+            retention::note_short_past(storage, &inputs.position, &inputs.settings, inputs.calendar.today)?;
         }
         Ok(())
     }
 
     fn update_forecast(
         &mut self,
-        shared: &Shared,
+        storage: &Storage,
         ballast: &Ballast,
         inputs: &RetentionInputs,
     ) -> Result<(), JournalError> {
         let may_drop = self.last_resort.may_drop(inputs.rules).is_ok();
-        let fills_up = shared.journal.with_db(|db| {
+        let fills_up = storage.journal.with_db(|db| {
             // Count dropped rows that are waiting for a merge as free space.
             let disk = DiskBudget::measure(db, ballast)?;
             let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], disk.space)?.into_iter().sum();
@@ -104,7 +112,7 @@ impl DiskWatcher {
             Ok(forecast(&growth(db, inputs)?, &inputs.settings, free, may_drop.then_some(reserve)))
         })?;
 
-        shared.maintenance.findings().room.fills_up = fills_up;
+        storage.maintenance.findings().room.fills_up = fills_up;
         if let Some(fills_up) = fills_up {
             self.warn(fills_up);
         }
@@ -112,28 +120,34 @@ impl DiskWatcher {
     }
 
     /// Frees space if the disk is nearly full, or logs why that is not possible.
-    fn make_room(&mut self, shared: &Shared, ballast: &Ballast, inputs: &RetentionInputs) -> Result<(), JournalError> {
-        let measure = || shared.journal.with_db(|db| DiskBudget::measure(db, ballast));
+    fn make_room(
+        &mut self,
+        storage: &Storage,
+        peers: &Peers,
+        ballast: &Ballast,
+        inputs: &RetentionInputs,
+    ) -> Result<(), JournalError> {
+        let measure = || storage.journal.with_db(|db| DiskBudget::measure(db, ballast));
         let mut disk = measure()?;
         // Snapshots and backups hold space only until they end, so that space must not cause a drop.
         let mut outgoing = 0;
         if !disk.has(Goal::Reserve) {
-            shared.snapshots.release();
-            outgoing = bytes_held_by(&shared.dirs.snapshots());
-            let incoming = bytes_held_by(&shared.dirs.received());
+            storage.snapshots.release();
+            outgoing = bytes_held_by(&storage.dirs.snapshots());
+            let incoming = bytes_held_by(&storage.dirs.received());
             // Measure again, or the space of a transfer that has just ended would be missing from both numbers.
             disk = measure()?;
             disk.temporary = outgoing + incoming;
         }
 
-        let outcome = shared.journal.with_db(|db| self.last_resort.make_room(db, ballast, inputs, disk))?;
+        let outcome = storage.journal.with_db(|db| self.last_resort.make_room(db, ballast, inputs, disk))?;
         // Outgoing snapshots and backups are hard links, which keep deleted files on disk. Cancel them after a drop, or
         // if those files are larger than half of the free space. Smaller ones may continue, because they would
         // otherwise never finish on a disk that is always nearly full.
         if outcome == Outcome::Dropped || outgoing > disk.space.free / 2 {
-            shared.snapshots.release();
-            shared.peers.cancel_snapshots();
-            shared.backups.cancel();
+            storage.snapshots.release();
+            peers.cancel_snapshots();
+            storage.backups.cancel();
             self.forecast_at = None;
         }
 
@@ -145,7 +159,7 @@ impl DiskWatcher {
             let free_bytes = disk.space.free;
             tracing::warn!(free_bytes, why = %reason, "the disk is nearly full, but no usage records can be dropped");
             if reason == KeepReason::NoCheckpoint {
-                shared.flusher.order(Order::Checkpoint);
+                storage.flusher.order(Order::Checkpoint);
             }
         }
         Ok(())

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
+use quartermaster_core::domain::rules::Rules;
 
 use crate::host;
 
 /// A callback that stores the active rules version. If it fails, the node stops.
-pub type RulesObserver = Arc<dyn Fn(u32) -> io::Result<()> + Send + Sync>;
+pub type RulesObserver = Arc<dyn Fn(Rules) -> io::Result<()> + Send + Sync>;
 
 /// The version that applied records need, and the one that is on disk.
 #[derive(Default)]
@@ -28,8 +29,8 @@ impl RulesMark {
     }
 
     /// Notes the version of records that are about to enter the journal.
-    pub(crate) fn require(&self, rules: u32) {
-        self.needed.fetch_max(rules, Ordering::Relaxed);
+    pub(crate) fn require(&self, rules: Rules) {
+        self.needed.fetch_max(rules.number(), Ordering::Relaxed);
     }
 
     /// Stores the version if it has changed. Call this before the records reach the database. This function blocks.
@@ -40,7 +41,7 @@ impl RulesMark {
         if let Some(observer) = &self.observer
             && needed > *stored
         {
-            observer(needed)?;
+            observer(Rules::new(needed))?;
             *stored = needed;
         }
         Ok(())

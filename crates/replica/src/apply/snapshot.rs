@@ -19,7 +19,8 @@ use tokio::time::Instant;
 use super::journal::Position;
 use super::retention;
 use super::state::{self, AppliedState, LoadError, LoadedState};
-use crate::node::shared::Shared;
+use crate::node::shared::{Shared, Storage};
+use crate::read::published_state::PublishedState;
 use crate::store::{StateDb, StoreError};
 use crate::types::{OwnedDir, SnapshotFiles, TypeConfig};
 use crate::{host, metrics};
@@ -93,7 +94,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = SnapshotFiles;
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFiles>, io::Error> {
-        let built = build(&self.shared).await?;
+        let built = build(&self.shared.storage).await?;
         let dir = built.dir.0.clone();
         let meta = built.meta.clone();
         // openraft keeps only the metadata; `for_peer` provides the files.
@@ -102,12 +103,12 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 }
 
 /// Takes a new snapshot and makes it the current one.
-async fn build(shared: &Shared) -> Result<Arc<LocalSnapshot>, io::Error> {
+async fn build(storage: &Storage) -> Result<Arc<LocalSnapshot>, io::Error> {
     let started = Instant::now();
-    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "own");
-    let position = shared.flusher.snapshot(dir.clone()).await.map_err(io::Error::other)?;
+    let dir = storage.snapshots.fresh_dir(&storage.dirs.snapshots(), "own");
+    let position = storage.flusher.snapshot(dir.clone()).await.map_err(io::Error::other)?;
     histogram!(metrics::RAFT_SNAPSHOT_BUILD).record(started.elapsed());
-    Ok(shared.snapshots.replace(dir, meta(&position)))
+    Ok(storage.snapshots.replace(dir, meta(&position)))
 }
 
 /// Returns a snapshot that is recent enough for a peer to catch up from the remaining log entries. The snapshot is a
@@ -119,23 +120,23 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
     // The existing snapshot is only useful if the log still has all entries after it.
     let mut current = {
-        let current = shared.snapshots.current.lock();
-        if shared.snapshots.index() >= purged { current.clone() } else { None }
+        let current = shared.storage.snapshots.current.lock();
+        if shared.storage.snapshots.index() >= purged { current.clone() } else { None }
     };
     if !shared.peers.snapshot_errors().is_empty() {
         // The peer may have rejected the last snapshot because it was damaged, or because it contained tables that have
         // since been merged.
-        shared.maintenance.scrub_soon();
+        shared.storage.maintenance.scrub_soon();
         current = None;
     }
 
     let current = match current {
         Some(current) => current,
-        None if purged.is_none() && shared.snapshots.index().is_none() => return Ok(None),
-        None => build(shared).await?,
+        None if purged.is_none() && shared.storage.snapshots.index().is_none() => return Ok(None),
+        None => build(&shared.storage).await?,
     };
 
-    let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
+    let dir = shared.storage.snapshots.fresh_dir(&shared.storage.dirs.snapshots(), "sent");
     let meta = current.meta.clone();
     let mut files = SnapshotFiles::temporary(dir);
     // This lets the transport send only the records that the peer lacks.
@@ -164,8 +165,8 @@ fn link_all(from: &Path, to: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// Fails with a description of the damage or the conflict.
-pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
-    let heads = shared.published.newest().state.heads;
+pub(crate) async fn verify(published: &PublishedState, dir: PathBuf) -> io::Result<()> {
+    let heads = published.newest().state.heads;
     let continues_journal = move || {
         StateDb::verify_files(&dir)?;
         let db = StateDb::open_read_only(&dir)?;
@@ -192,7 +193,8 @@ pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
 /// # Errors
 /// Fails if the snapshot is invalid or on an I/O error. An error before the replacement leaves the database unchanged.
 pub(crate) fn install(
-    shared: &Shared,
+    storage: &Storage,
+    published: &PublishedState,
     expected: &Meta,
     files: &SnapshotFiles,
 ) -> Result<(AppliedState, Position), LoadError> {
@@ -211,19 +213,19 @@ pub(crate) fn install(
         }
         (loaded, position)
     };
-    check_cluster_and_position(shared, expected, &loaded, &position)?;
-    shared.journal.rules.require(loaded.ledger.state.rules);
-    shared.journal.rules.store().map_err(LoadError::RulesMark)?;
+    check_cluster_and_position(published, expected, &loaded, &position)?;
+    storage.journal.rules.require(loaded.ledger.state.rules);
+    storage.journal.rules.store().map_err(LoadError::RulesMark)?;
 
-    let state = shared.dirs.state();
-    shared.journal.replace(|| {
+    let state = storage.dirs.state();
+    storage.journal.replace(|| {
         StateDb::replace(&state, &files.dir)?;
         let db = StateDb::open(&state)?;
         Ok::<_, StoreError>((db, position.clone()))
     })?;
-    shared.flusher.mark_flushed(&position);
-    shared.flusher.save_day_starts(day_starts);
-    *shared.snapshots.installed.lock() = position.log.map(|log| log.index);
+    storage.flusher.mark_flushed(&position);
+    storage.flusher.save_day_starts(day_starts);
+    *storage.snapshots.installed.lock() = position.log.map(|log| log.index);
 
     histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(started.elapsed());
     tracing::info!(seq = position.seq, took = ?started.elapsed(), "snapshot installed");
@@ -231,12 +233,12 @@ pub(crate) fn install(
 }
 
 fn check_cluster_and_position(
-    shared: &Shared,
+    published: &PublishedState,
     expected: &Meta,
     loaded: &AppliedState,
     position: &Position,
 ) -> Result<(), LoadError> {
-    let ours = shared.published.newest();
+    let ours = published.newest();
     let ours = &ours.state.cluster_id;
     let theirs = &loaded.ledger.state.cluster_id;
     if !ours.is_empty() && ours != theirs {

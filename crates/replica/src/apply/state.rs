@@ -15,7 +15,6 @@ use quartermaster_core::domain::command::Intent;
 use quartermaster_core::domain::engine::ledger::{AppliedRecord, Ledger};
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks, is_about_slaves};
 use quartermaster_core::domain::time::Stamp;

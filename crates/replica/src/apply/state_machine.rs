@@ -224,8 +224,8 @@ impl Machine {
         self.shared.counters.applied(rows.len(), published.index(), log_bytes);
 
         // Append to the journal and publish before waking the callers, so that each caller can read its own write.
-        self.shared.journal.append(rows, self.position.clone(), published.state.rules);
-        self.shared.flusher.save_day_starts(day_starts);
+        self.shared.storage.journal.append(rows, self.position.clone(), published.state.rules);
+        self.shared.storage.flusher.save_day_starts(day_starts);
         update.publish(Arc::clone(&published));
         self.shared.queue_watch.wake(&departures);
 
@@ -240,7 +240,7 @@ impl Machine {
     }
 
     async fn store_rules(&self) -> io::Result<()> {
-        let journal = Arc::clone(&self.shared.journal);
+        let journal = Arc::clone(&self.shared.storage.journal);
         host::file_io(move || journal.rules.store()).await.map_err(|error| self.fatal(&error.to_string()))
     }
 
@@ -354,7 +354,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         });
 
         let wanted = meta.clone();
-        let installed = host::spawn_blocking(move || snapshot::install(&shared, &wanted, &snapshot));
+        let installed =
+            host::spawn_blocking(move || snapshot::install(&shared.storage, &shared.published, &wanted, &snapshot));
         let (loaded, position) = installed.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
 
         self.shared.members_changed(&position.membership);

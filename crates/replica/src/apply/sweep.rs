@@ -34,9 +34,9 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
         let shared = Arc::clone(&shared);
         let mut updated_watch = watch.clone();
         let task = host::spawn_blocking(move || {
-            let _dropping = shared.maintenance.lock_dropping();
+            let _dropping = shared.storage.maintenance.lock_dropping();
             let swept = if is_due { sweep(&shared) } else { Ok(()) };
-            let checked = updated_watch.check(&shared);
+            let checked = updated_watch.check(&shared.storage, &shared.published, &shared.peers);
             (swept.and(checked), updated_watch)
         });
 
@@ -52,6 +52,6 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
 
 fn sweep(shared: &Shared) -> Result<(), JournalError> {
     shared.as_of.free_unused();
-    shared.snapshots.release();
-    retention::sweep(shared)
+    shared.storage.snapshots.release();
+    retention::sweep(&shared.storage, &shared.published)
 }

@@ -136,7 +136,7 @@ pub(crate) fn verify_database(
 pub(super) struct Chains {
     heads: Heads,
     /// The rules version in effect after the last record.
-    rules: u32,
+    rules: Rules,
     /// True if the bulk chain's head is known. It is unknown within a day whose records were dropped.
     bulk_head_known: bool,
     /// Bulk records up to this position may have been dropped.
@@ -154,7 +154,7 @@ impl Chains {
     fn new(dropped_upto: u64) -> Chains {
         Chains {
             heads: Heads::default(),
-            rules: 0,
+            rules: Rules::default(),
             bulk_head_known: true,
             dropped_upto,
             requested_seq: None,
@@ -166,7 +166,7 @@ impl Chains {
     }
 
     /// Continues from a position that is already trusted.
-    pub(super) fn resume(heads: Heads, rules: u32, dropped_upto: u64) -> Chains {
+    pub(super) fn resume(heads: Heads, rules: Rules, dropped_upto: u64) -> Chains {
         Chains { heads, rules, ..Chains::new(dropped_upto) }
     }
 
@@ -236,7 +236,7 @@ impl Chains {
 }
 
 /// Returns the new rules version if this record changes it.
-fn rules_of(record: &Record) -> Option<u32> {
+fn rules_of(record: &Record) -> Option<Rules> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| match event {
         Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } => Some(*rules),
@@ -275,12 +275,12 @@ mod tests {
         ];
         kinds
             .iter()
-            .zip([0, 0, 0, 0, NEWEST_RULES, NEWEST_RULES])
+            .zip([0, 0, 0, 0, NEWEST_RULES.number(), NEWEST_RULES.number()].map(Rules::new))
             .map(|(kind, rules)| next(&mut heads, rules, *kind))
             .collect()
     }
 
-    fn next(heads: &mut Heads, rules: u32, kind: CommandKind) -> StoredRecord {
+    fn next(heads: &mut Heads, rules: Rules, kind: CommandKind) -> StoredRecord {
         let closed =
             DayClosed { day: Day(1), totals: Default::default(), bulk_head: heads.bulk, calendar: Calendar::default() };
         let events = match kind {
@@ -364,7 +364,7 @@ mod tests {
         let mut journal = journal();
         journal.truncate(2);
         let mut heads = Heads { seq: 2, bulk: [7; 32], ..Heads::default() };
-        journal.push(next(&mut heads, 0, CommandKind::CloseDay));
+        journal.push(next(&mut heads, Rules::default(), CommandKind::CloseDay));
         assert!(matches!(check(&journal, 0), Err(VerifyError::DayChanged(3))));
     }
 }

@@ -120,7 +120,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
             for command in cluster::initial_commands() {
                 propose_initial(shared, &command).await;
             }
-            shared.dirs.init()
+            shared.storage.dirs.init()
         }
         FirstCommand::Restore(restore) => {
             propose_until(
@@ -137,7 +137,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
             shared.clock.release();
             forget_old_cluster(shared, raft).await?;
             tracing::warn!(from = %restore.from, cluster = %restore.cluster_id, "cluster restored");
-            shared.dirs.restore()
+            shared.storage.dirs.restore()
         }
     };
 
@@ -149,7 +149,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
     // Sync the removal. If the file reappeared after a power failure, a newer binary would repeat the steps above, and
     // upgrade the rules version without checking that the other members support it.
     let path = file.clone();
-    let root = shared.dirs.root.clone();
+    let root = shared.storage.dirs.root.clone();
     let removed = host::file_io(move || std::fs::remove_file(path).and_then(|()| durable::sync_dir(&root))).await;
     removed.map_err(|error| failed(format!("{}: {error}", file.display())))
 }
@@ -159,7 +159,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
 async fn forget_old_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartError> {
     let index = shared.published.newest().index();
     while shared.phase.borrow().runs() {
-        if purge::renew_snapshot(shared, raft).await && shared.snapshots.index() >= Some(index) {
+        if purge::renew_snapshot(shared, raft).await && shared.storage.snapshots.index() >= Some(index) {
             break;
         }
     }

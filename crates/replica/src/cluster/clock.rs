@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use parking_lot::Mutex;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
 use quartermaster_types::duration::DAY_MS;
@@ -125,7 +126,7 @@ struct ClockState {
     may_take_free_step: bool,
     /// True while time is frozen during a restore.
     is_frozen: bool,
-    rules: u32,
+    rules: Rules,
     /// The result and time of the last poll of the clocks.
     last_poll: Option<(Clocks, Reading)>,
     /// The target time of the step in progress. It is cleared when a batch with that time is applied.
@@ -145,7 +146,7 @@ impl Clock {
             times_set: 0,
             may_take_free_step: true,
             is_frozen: false,
-            rules: 0,
+            rules: Rules::default(),
             last_poll: None,
             stepping: None,
             zone: String::new(),

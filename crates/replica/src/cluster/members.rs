@@ -17,7 +17,6 @@ use quartermaster_core::domain::cluster::node::{JoinNode, NodeAddress, NodeComma
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::joint::{self, Members};
@@ -78,6 +77,8 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
                 Err(Unavailable::NoLeader | Unavailable::Busy) => may_be_applied = earlier_may_be_applied,
                 // All of the changes are idempotent, so they can be requested again.
                 Err(Unavailable::Unknown) => {}
+                // A change has several steps, and the node may have stopped between them.
+                Err(Unavailable::NotServing(phase)) => return Err(Unavailable::ResultLost(phase.to_string())),
                 result => return result,
             }
             sleep(RETRY_DELAY).await;
@@ -461,7 +462,7 @@ fn change_result<T>(result: Result<T, RaftError<TypeConfig, ClientWriteError<Typ
 pub(super) fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Unavailable {
     let error = match error {
         RaftError::APIError(error) => error,
-        RaftError::Fatal(fatal) => return Unavailable::NotServing(fatal.to_string()),
+        RaftError::Fatal(fatal) => return Unavailable::ResultLost(fatal.to_string()),
     };
 
     match error {

@@ -72,7 +72,7 @@ pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
 
 /// Returns true if cluster time is too far off to correct itself.
 #[must_use]
-pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
+pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: Rules) -> bool {
     let distance = clocks_ahead_ms.unsigned_abs();
     if clocks_ahead_ms > 0 { distance > MAX_STEP_MS && rules.can_set_time() } else { distance > MAX_WAIT_MS }
 }
@@ -115,7 +115,7 @@ fn disagreement(node: u64, members: &[MemberStatus]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_core::domain::state::RULES_6;
+    use quartermaster_core::domain::state::{FIRST_RULES, RULES_6};
 
     use super::*;
 
@@ -141,7 +141,7 @@ mod tests {
     fn time_must_be_set_when_it_cannot_correct_itself() {
         let day = 24 * 3_600_000;
         assert!(must_be_set(41 * day, RULES_6) && !must_be_set(39 * day, RULES_6));
-        assert!(must_be_set(-2 * day, 5) && !must_be_set(-day / 2, RULES_6));
-        assert!(!must_be_set(41 * day, 5), "older rules know no such command, so the leader takes the step");
+        assert!(must_be_set(-2 * day, FIRST_RULES) && !must_be_set(-day / 2, RULES_6));
+        assert!(!must_be_set(41 * day, FIRST_RULES), "older rules know no such command, so the leader takes the step");
     }
 }

@@ -11,7 +11,6 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::deadline::next_deadline;
-use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::health::succession::is_reached_by_majority;

@@ -204,12 +204,12 @@ impl Cluster {
     }
 
     pub(crate) fn shared(&self) -> Result<&Arc<Shared>, Unavailable> {
-        self.shared.get().ok_or_else(|| Unavailable::NotServing(self.phase.borrow().to_string()))
+        self.shared.get().ok_or_else(|| Unavailable::NotServing(self.phase.borrow().clone()))
     }
 
     fn serving(&self) -> Result<&Arc<Shared>, Unavailable> {
         let phase = self.phase.borrow();
-        if phase.serves() { self.shared() } else { Err(Unavailable::NotServing(phase.to_string())) }
+        if phase.serves() { self.shared() } else { Err(Unavailable::NotServing(phase.clone())) }
     }
 
     /// Returns the shared state for a read that may be stale. This works without a quorum, except on a node that has
@@ -296,7 +296,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the files cannot be read.
     pub async fn scrub(&self, from: u64) -> Result<(ScrubProgress, Damage), Unavailable> {
-        maintenance::scrub(self.readable()?, from).await.map_err(|error| Unavailable::NotServing(error.to_string()))
+        maintenance::scrub(self.readable()?, from).await.map_err(|error| Unavailable::Internal(error.to_string()))
     }
 
     /// See [`crate::Replica::backup`].

@@ -44,7 +44,7 @@ pub(super) async fn watch(shared: Arc<Shared>) {
             continue;
         }
 
-        let dir = shared.dirs.root.clone();
+        let dir = shared.storage.dirs.root.clone();
         let addresses = known.clone();
         match host::file_io(move || write(&dir, &addresses)).await {
             Ok(()) => saved = known,
@@ -59,7 +59,7 @@ pub(super) async fn watch(shared: Arc<Shared>) {
 /// Saves the last changes of a node that is stopping. This function blocks.
 pub(super) fn save(shared: &Shared) {
     if knows_the_members(shared)
-        && let Err(error) = write(&shared.dirs.root, &shared.peers.known_addresses())
+        && let Err(error) = write(&shared.storage.dirs.root, &shared.peers.known_addresses())
     {
         tracing::warn!(%error, "cannot write {FILE}");
     }

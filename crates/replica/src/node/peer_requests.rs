@@ -96,7 +96,7 @@ fn change_reply(result: Result<(), Unavailable>, shared: &Shared) -> PeerReply {
         Ok(()) => PeerReply::Done,
         Err(Unavailable::NoLeader) => PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
         Err(Unavailable::Busy) => PeerReply::Busy,
-        Err(Unavailable::Unknown) => PeerReply::Unclear,
+        Err(Unavailable::Unknown | Unavailable::ResultLost(_) | Unavailable::NotServing(_)) => PeerReply::Unclear,
         Err(error) => PeerReply::Refused(error.to_string()),
     }
 }
@@ -171,7 +171,7 @@ impl RequestHandler for PeerRequests {
             return Err(HandlerError("the snapshot conflicts with entries that this node has applied".to_owned()));
         }
         if !files.is_verified
-            && let Err(reason) = snapshot::verify(&self.shared, files.dir.clone()).await
+            && let Err(reason) = snapshot::verify(&self.shared.published, files.dir.clone()).await
         {
             tracing::warn!(%reason, "rejected a snapshot");
             return Err(HandlerError(reason.to_string()));
@@ -183,11 +183,11 @@ impl RequestHandler for PeerRequests {
 
     async fn check_room(&self, bytes: u64) -> io::Result<()> {
         let shared = Arc::clone(&self.shared);
-        host::file_io(move || delta::check_room(&shared, bytes)).await
+        host::file_io(move || delta::check_room(&shared.storage, bytes)).await
     }
 
     fn delta_base(&self) -> Option<DeltaBase> {
-        delta::base(&self.shared)
+        delta::base(&self.shared.storage, &self.shared.published)
     }
 
     async fn receive_delta(&self, base: DeltaBase, chunks: mpsc::Receiver<Bytes>) -> io::Result<SnapshotFiles> {

@@ -70,7 +70,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_by
         }
 
         // Keep the entries whose results are not flushed to the state database yet: a crash would need them.
-        let flushed = *shared.flusher.flushed.borrow();
+        let flushed = *shared.storage.flusher.flushed.borrow();
         if raft.trigger().purge_log(upto.min(flushed)).await.is_err() {
             return;
         }

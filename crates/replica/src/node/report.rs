@@ -24,7 +24,7 @@ const MAX_NAMED_FILES: usize = 10;
 
 /// Returns this node's report without accessing the disk.
 pub(crate) fn own(shared: &Shared) -> NodeReport {
-    let findings = shared.maintenance.findings().clone();
+    let findings = shared.storage.maintenance.findings().clone();
     let disk = *shared.disk.lock();
     let certificates = shared.certificates.lock().clone();
     // A peer stays in `reaches` for a few seconds after its last report. `just_lost` has those that are already silent.
@@ -71,7 +71,7 @@ pub(super) fn own_status(shared: &Shared) -> PeerStatus {
 /// Keeps [`Shared::disk`] up to date. If the file system hangs, only this task and one blocking thread wait for it.
 pub(super) async fn measure_disk(shared: Arc<Shared>) {
     loop {
-        let dir = shared.dirs.log();
+        let dir = shared.storage.dirs.log();
         let space = host::file_io(move || host::space(&dir)).await.ok().and_then(Space::known);
         let disk = space.map(|space| Disk { free_bytes: space.free, total_bytes: space.total });
         *shared.disk.lock() = disk;

@@ -15,7 +15,6 @@ use super::health::succession::Succession;
 use super::obstacles::busy::BusyFlag;
 use super::obstacles::overload::Overload;
 use super::stats;
-use crate::Unavailable;
 use crate::apply::backup::BackupLimit;
 use crate::apply::flusher::Flusher;
 use crate::apply::journal::Journal;
@@ -38,6 +37,7 @@ use crate::read::queue_watch::QueueWatch;
 use crate::types::{CertificateStatus, Disk, Member, Phase, TypeConfig};
 use crate::write::batcher::Proposals;
 use crate::write::pending::PendingProposals;
+use crate::{Options, Unavailable};
 
 /// openraft with this crate's types and state machine.
 pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
@@ -107,18 +107,47 @@ impl Dirs {
     }
 }
 
+/// The parts of a replica that write, expire and copy the data on its disk.
+pub(crate) struct Storage {
+    /// The paths of this node's data.
+    pub dirs: Dirs,
+    /// All records that this node has.
+    pub journal: Arc<Journal>,
+    /// The thread that writes applied records to disk.
+    pub flusher: Flusher,
+    /// Snapshots for peers.
+    pub snapshots: Snapshots,
+    /// The results of compaction and checksum verification.
+    pub maintenance: Maintenance,
+    /// Limits the node to one backup at a time.
+    pub backups: BackupLimit,
+    /// See [`FlushPolicy::drop_when_full`](crate::FlushPolicy::drop_when_full).
+    pub drop_when_full: bool,
+}
+
+impl Storage {
+    pub(crate) fn new(options: &Options, journal: Journal, flusher: Flusher) -> Storage {
+        Storage {
+            dirs: Dirs { root: options.dir.clone() },
+            journal: Arc::new(journal),
+            flusher,
+            snapshots: Snapshots::default(),
+            maintenance: Maintenance::default(),
+            backups: BackupLimit::default(),
+            drop_when_full: options.flush_policy.drop_when_full,
+        }
+    }
+}
+
 /// The parts of a replica, through which its tasks reach each other.
 pub(crate) struct Shared {
     /// This node's id.
     pub node: u64,
     /// This node's name and addresses.
     pub member: Member,
-    /// The paths of this node's data.
-    pub dirs: Dirs,
+    pub storage: Storage,
     /// Election timers.
     pub timing: Timing,
-    /// All records that this node has.
-    pub journal: Arc<Journal>,
     /// The queue and cache of queries about an earlier state.
     pub as_of: AsOf,
     /// The state that readers see.
@@ -139,16 +168,8 @@ pub(crate) struct Shared {
     pub peers: Peers,
     /// The last report of each peer.
     pub peer_reports: PeerReports,
-    /// Snapshots for peers.
-    pub snapshots: Snapshots,
-    /// Limits the node to one backup at a time.
-    pub backups: BackupLimit,
     /// Digests of the whole state, for comparison with other nodes.
     pub state_digests: StateDigests,
-    /// The thread that writes applied records to disk.
-    pub flusher: Flusher,
-    /// The results of compaction and checksum verification.
-    pub maintenance: Maintenance,
     /// The sync latency of the log's disk.
     pub sync_times: Arc<SyncTimes>,
     /// Detects stalled commits.
@@ -164,8 +185,6 @@ pub(crate) struct Shared {
     pub has_backup_folder: bool,
     /// The name of the machine that this node runs on, if known.
     pub machine: Option<String>,
-    /// See [`FlushPolicy::drop_when_full`](crate::FlushPolicy::drop_when_full).
-    pub drop_when_full: bool,
     /// True once this process has caught up with a leader that a majority confirmed.
     pub has_served: AtomicBool,
     /// Held while the journal is read for a comparison with a peer.

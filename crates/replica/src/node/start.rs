@@ -22,14 +22,12 @@ use super::obstacles::overload::Overload;
 use super::obstacles::{addresses, busy};
 use super::open::{NodeData, open_in_background};
 use super::peer_requests::PeerRequests;
-use super::shared::{Dirs, Leadership, Raft, Shared};
+use super::shared::{Dirs, Leadership, Raft, Shared, Storage};
 use super::tasks::supervise;
 use super::{background, known_addresses, purge, report};
-use crate::apply::backup::BackupLimit;
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
-use crate::apply::maintenance::{self, Maintenance};
+use crate::apply::maintenance;
 use crate::apply::rules_mark::RulesObserver;
-use crate::apply::snapshot::Snapshots;
 use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::bootstrap::{self, FirstCommand};
@@ -178,9 +176,8 @@ pub(crate) async fn start(
     let shared = Arc::new(Shared {
         node: options.node,
         member: options.member.clone(),
-        dirs: Dirs { root: options.dir.clone() },
+        storage: Storage::new(&options, journal, flusher),
         timing: options.timing,
-        journal: Arc::new(journal),
         as_of: AsOf::default(),
         published,
         queue_watch: QueueWatch::default(),
@@ -192,11 +189,7 @@ pub(crate) async fn start(
         followers: Followers::default(),
         peers: peers(&options, known_addresses),
         peer_reports: PeerReports::default(),
-        snapshots: Snapshots::default(),
-        backups: BackupLimit::default(),
         state_digests: StateDigests::default(),
-        flusher,
-        maintenance: Maintenance::default(),
         sync_times: handle.sync_times(),
         commits: Commits::default(),
         succession: Succession::default(),
@@ -204,7 +197,6 @@ pub(crate) async fn start(
         disk: Mutex::default(),
         has_backup_folder: options.has_backup_folder,
         machine: options.machine.clone(),
-        drop_when_full: options.flush_policy.drop_when_full,
         has_served: false.into(),
         history_reads: Arc::default(),
         outages: Outages::new(),
@@ -272,8 +264,8 @@ async fn check_history(shared: &Arc<Shared>, server: &mut PeerServer) -> Result<
 
     let Phase::Failed(reason) = shared.phase.borrow().clone() else { return Ok(()) };
     server.stop().await;
-    shared.flusher.end(Order::Stop);
-    shared.journal.close();
+    shared.storage.flusher.end(Order::Stop);
+    shared.storage.journal.close();
     Err(StartError::Other(reason))
 }
 
@@ -395,7 +387,7 @@ impl PeerServer {
         let options = ServeOptions {
             peers: shared.peers.clone(),
             handler: Arc::new(PeerRequests::new(Arc::clone(shared), log.clone())),
-            snapshots: shared.dirs.received(),
+            snapshots: shared.storage.dirs.received(),
             timeouts: Timeouts::default(),
         };
         let task = host::spawn(supervise(Arc::clone(shared), "peer server", serve(listener, options, stopped)));
@@ -446,8 +438,8 @@ impl RunningReplica {
                 known_addresses::save(&shared);
             }
             log.shutdown();
-            shared.flusher.end(final_order);
-            shared.journal.close();
+            shared.storage.flusher.end(final_order);
+            shared.storage.journal.close();
         });
         if closed.await.is_err() {
             tracing::error!("the databases did not close cleanly");

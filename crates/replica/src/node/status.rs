@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 
@@ -52,10 +53,10 @@ impl Status {
     ///
     /// # Errors
     /// Fails with the reason if any member supports rules newer than `current` but the cluster cannot adopt them.
-    pub fn newest_common_rules(&self, current: u32) -> Result<u32, Unavailable> {
+    pub fn newest_common_rules(&self, current: Rules) -> Result<Rules, Unavailable> {
         let has_upgraded_member = self.members.iter().any(|member| member.report.newest_rules > Some(current));
 
-        let mut newest = u32::MAX;
+        let mut newest = Rules::new(u32::MAX);
         for member in &self.members {
             let name = &member.member.name;
             let (version, rules) = match (&member.report.version, member.report.newest_rules) {
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn the_last_node_to_be_upgraded_refuses_to_finalize() {
-        let finalize = |supported: [u32; 3]| {
+        let finalize = |supported: [Rules; 3]| {
             let members = supported.map(|rules| {
                 let report =
                     NodeReport { version: Some("1.0.0".into()), newest_rules: Some(rules), ..NodeReport::default() };
@@ -137,9 +138,9 @@ mod tests {
             Status { members: members.into(), ..Status::default() }.newest_common_rules(NEWEST_RULES)
         };
 
-        let next = NEWEST_RULES + 1;
+        let [next, later] = [1, 2].map(|more| Rules::new(NEWEST_RULES.number() + more));
         assert!(matches!(finalize([NEWEST_RULES, next, next]), Err(Unavailable::NeedsUpgrade(_))));
         assert_eq!(finalize([NEWEST_RULES; 3]), Ok(NEWEST_RULES));
-        assert_eq!(finalize([next, next, next + 1]), Ok(next));
+        assert_eq!(finalize([next, next, later]), Ok(next));
     }
 }

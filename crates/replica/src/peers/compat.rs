@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::FIRST_RULES;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -23,7 +24,7 @@ pub(super) const REPORT_MESSAGES: u8 = 6;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
     version: String,
-    newest_rules: u32,
+    newest_rules: Rules,
     certificates_end: u64,
     disk: Option<Disk>,
 }

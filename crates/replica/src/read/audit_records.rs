@@ -40,5 +40,5 @@ impl Replica {
 }
 
 fn failed(cause: impl Display) -> Unavailable {
-    Unavailable::NotServing(format!("cannot read the audit records: {cause}"))
+    Unavailable::Internal(format!("cannot read the audit records: {cause}"))
 }

@@ -61,11 +61,11 @@ async fn read<T: Send + 'static>(
     shared: &Shared,
     read: impl FnOnce(&Journal, u64) -> Result<T, JournalError> + Send + 'static,
 ) -> Result<T, Unavailable> {
-    let journal = Arc::clone(&shared.journal);
+    let journal = Arc::clone(&shared.storage.journal);
     let end = shared.published.newest().state.heads.seq;
 
     let result = host::spawn_blocking(move || read(&journal, end)).await;
     result
-        .map_err(|error| Unavailable::NotServing(error.to_string()))?
-        .map_err(|error| Unavailable::NotServing(error.to_string()))
+        .map_err(|error| Unavailable::Internal(error.to_string()))?
+        .map_err(|error| Unavailable::Internal(error.to_string()))
 }

@@ -15,6 +15,7 @@ use crate::cluster::clock_sync;
 use crate::log::LogHandle;
 use crate::node::shared::{Leadership, Shared};
 use crate::peers::messages::{PeerCall, PeerReply};
+use crate::types::Phase;
 use crate::write::gather::wait_to_fill;
 use crate::{Unavailable, host, ignore};
 
@@ -47,10 +48,10 @@ impl Reads {
     /// Fails if no quorum confirms the read before `deadline`.
     pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), Unavailable> {
         let (ready, wait) = oneshot::channel();
-        self.waiting.send(ready).map_err(|_gone| Unavailable::NotServing("it is stopping".to_owned()))?;
+        self.waiting.send(ready).map_err(|_gone| Unavailable::NotServing(Phase::Stopping))?;
         match timeout_at(deadline, wait).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(Unavailable::NotServing("it is stopping".to_owned())),
+            Ok(Err(_)) => Err(Unavailable::NotServing(Phase::Stopping)),
             Err(_) => Err(Unavailable::NoLeader),
         }
     }

@@ -28,12 +28,12 @@ fn applied(node: &Node) -> u64 {
 async fn report_and_flush(node: &Node, sequence: u64) {
     let before = applied(node);
     reports(node, sequence..=sequence).await;
-    node.cluster.parts().flusher.flushed.subscribe().wait_for(|flushed| *flushed > before).await.unwrap();
+    node.cluster.parts().storage.flusher.flushed.subscribe().wait_for(|flushed| *flushed > before).await.unwrap();
 }
 
 /// Damages the table of the newest reports, which an incremental snapshot has to read, and returns its name.
 fn damage_reports(node: &Node) -> String {
-    let table = node.cluster.parts().journal.with_db(|db| Ok(db.newest_bulk_table())).unwrap();
+    let table = node.cluster.parts().storage.journal.with_db(|db| Ok(db.newest_bulk_table())).unwrap();
     flip(node, &table);
     table
 }

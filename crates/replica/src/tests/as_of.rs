@@ -38,7 +38,7 @@ async fn as_of_queries_work_on_a_node_that_joined_by_snapshot() {
     let first = one.applied_seq();
     let position = Position { days: Arc::new(vec![(Day(1), first - 2)]), ..Position::default() };
     let settings = Settings { retention_days: 0, ..Settings::default() };
-    let swept = one.cluster.parts().journal.with_db(|db| retention::sweep_db(db, &position, &settings, Day(9)));
+    let swept = one.cluster.parts().storage.journal.with_db(|db| retention::sweep_db(db, &position, &settings, Day(9)));
     assert!(!swept.expect("a journal"), "it need not wait for a checkpoint");
     reports_and_purge(&one, 11).await;
     let two = fixture.join(&one).await;
@@ -49,7 +49,7 @@ async fn as_of_queries_work_on_a_node_that_joined_by_snapshot() {
         let gone = used_at(node, first - 1).await;
         assert!(matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == first), "{gone:?}");
     }
-    let newest = two.cluster.parts().journal.checkpoints().expect("a journal")[0];
+    let newest = two.cluster.parts().storage.journal.checkpoints().expect("a journal")[0];
     std::fs::write(two.dir.join(format!("state/checkpoint-{newest:020}")), "damaged").expect("a file");
     assert_eq!(used_at(&two, first + 33).await, Ok(430), "from the checkpoint before");
     two.replica.stop().await;
@@ -68,7 +68,7 @@ async fn pass_days(leader: &Node) -> Vec<u64> {
         raft.client_write(Batch(encode_batch(&stamp, &[]))).await.expect("a committed entry");
         reports(leader, sequence..=sequence).await;
     }
-    shared.journal.position().days.iter().map(|(_, end)| *end).collect()
+    shared.storage.journal.position().days.iter().map(|(_, end)| *end).collect()
 }
 
 /// Drops one day after the other, and checks that history then starts with the record that closed it.
@@ -76,12 +76,12 @@ async fn assert_history_starts_at(node: &Node, day_ends: &[u64]) {
     assert_eq!(day_ends.len(), 4);
     let shared = node.cluster.parts();
     let today = shared.published.newest().state.calendar.today;
-    let position = shared.journal.position();
+    let position = shared.storage.journal.position();
     let last = node.applied_seq();
 
     for (retention_days, &end) in [3, 2, 1, 0].into_iter().zip(day_ends) {
         let settings = Settings { retention_days, ..Settings::default() };
-        shared.journal.with_db(|db| retention::sweep_db(db, &position, &settings, today)).expect("a journal");
+        shared.storage.journal.with_db(|db| retention::sweep_db(db, &position, &settings, today)).expect("a journal");
 
         let gone = used_at(node, end - 1).await;
         assert!(matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == end), "{gone:?}");
@@ -99,7 +99,7 @@ async fn a_node_that_replays_several_days_from_the_log_has_the_history_of_each()
     let two = fixture.join(&one).await;
 
     for node in [&two, &one] {
-        let checkpoints = || node.cluster.parts().journal.checkpoints().expect("a journal");
+        let checkpoints = || node.cluster.parts().storage.journal.checkpoints().expect("a journal");
         wait_until("the last day has its checkpoint", || checkpoints().contains(&day_ends[3])).await;
         assert_history_starts_at(node, &day_ends).await;
         node.replica.stop().await;

@@ -107,9 +107,13 @@ async fn requests_see_no_record_before_its_state() {
     // The record is far ahead, so that the node's own writes cannot reach its position.
     let shared = node.cluster.parts();
     let ahead = last + 1_000;
-    let first = shared.journal.get(1).expect("a journal").expect("a record");
-    let position = Position { seq: ahead, ..shared.journal.position() };
-    shared.journal.append(vec![StoredRecord { seq: ahead, ..first }], position, shared.published.newest().state.rules);
+    let first = shared.storage.journal.get(1).expect("a journal").expect("a record");
+    let position = Position { seq: ahead, ..shared.storage.journal.position() };
+    shared.storage.journal.append(
+        vec![StoredRecord { seq: ahead, ..first }],
+        position,
+        shared.published.newest().state.rules,
+    );
 
     let replica = &node.replica;
     let page = Page { after: 0, limit: 10_000 };

@@ -6,6 +6,7 @@ use openraft::storage::RaftLogStorage as _;
 use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::command::{Command, Intent};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
+use quartermaster_core::domain::state::FIRST_RULES;
 use tokio::time::{Instant, sleep};
 
 use super::fixture::{Fixture, Node, admin, copy, long_deadline, usage, wait_until};
@@ -36,8 +37,8 @@ pub(crate) async fn reports(node: &Node, sequences: std::ops::RangeInclusive<u64
 pub(crate) async fn checkpoint(node: &Node) {
     let shared = node.cluster.parts();
     let seq = node.applied_seq();
-    shared.flusher.order(Order::Checkpoint);
-    let newest = || shared.journal.with_db(|db| db.newest_checkpoint()).expect("a journal");
+    shared.storage.flusher.order(Order::Checkpoint);
+    let newest = || shared.storage.journal.with_db(|db| db.newest_checkpoint()).expect("a journal");
     wait_until("the checkpoint is written", || newest().is_some_and(|newest| newest.seq() >= seq)).await;
 }
 
@@ -179,13 +180,14 @@ async fn an_intent_that_is_proposed_twice_is_done_once() {
     let node = fixture.first().await;
     let shared = node.cluster.parts();
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash: [7; 32], ttl_ms: 60_000 }));
-    let intent = Intent { id: shared.waiters.next_id(), actor: admin(), key: None, command, origin: None }.encode(1);
+    let intent =
+        Intent { id: shared.waiters.next_id(), actor: admin(), key: None, command, origin: None }.encode(FIRST_RULES);
     let twice = vec![intent.clone(), intent.clone()];
     assert!(shared.proposals.forwarded(twice).await.is_some());
     assert!(shared.proposals.forwarded(vec![intent]).await.is_some());
     let view = node.linearizable_view().await;
     assert_eq!(view.state.nodes.tickets.len(), 1);
-    let last = shared.journal.get(view.state.heads.seq).expect("a journal").expect("a record");
+    let last = shared.storage.journal.get(view.state.heads.seq).expect("a journal").expect("a record");
     let outcome = Record::decode(&last.bytes).expect("a record").outcome;
     assert_eq!(outcome, Outcome::Repeated { seq: view.state.heads.seq - 2 });
     node.replica.stop().await;

@@ -2,16 +2,20 @@
 //! existing log entries would make the states of old and new nodes differ, so newer rules apply only from the entry on
 //! that adopts their number.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 
 use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14,
 };
 use quartermaster_core::domain::stored::batch::open_batch;
+use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::Command;
 
 use crate::apply::journal::stored;
@@ -109,7 +113,7 @@ async fn the_tenth_releases_log_is_decided_again_record_by_record() {
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
-async fn decide_again(release: &str, rules: u32, seq: u64, digest: &str) {
+async fn decide_again(release: &str, rules: Rules, seq: u64, digest: &str) {
     let folder = tempfile::tempdir().expect("a folder");
     let dirs = unpack(release, folder.path());
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("its log opens");
@@ -152,4 +156,35 @@ async fn decide_again(release: &str, rules: u32, seq: u64, digest: &str) {
         "and the same history of usage, whether it was decided here or read again"
     );
     log.handle().shutdown();
+}
+
+/// A kind of chunk that no kept checkpoint contains could change its layout unnoticed.
+#[test]
+fn the_golden_and_released_checkpoints_contain_every_kind_of_chunk() {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests");
+    let entries = |folder: &str| fs::read_dir(tests.join(folder)).unwrap().map(Result::unwrap);
+    // A chunk begins with its format, and its position in the enum.
+    let mut found = BTreeSet::new();
+
+    for release in entries("released").filter(|release| release.path().join("node.tar.gz").exists()) {
+        let folder = tempfile::tempdir().unwrap();
+        let db = StateDb::open(&unpack(release.file_name().to_str().unwrap(), folder.path()).state()).unwrap();
+        let state = state::load(&db, |_, _| {}).unwrap().applied_state.ledger.state;
+        found.extend(encode_chunks(&state).map(|chunk| chunk[1]));
+    }
+    for golden in entries("golden").filter(|file| file.file_name().to_string_lossy().starts_with("checkpoint-")) {
+        let text = fs::read_to_string(golden.path()).unwrap();
+        found.extend(text.lines().map(|line| u8::from_str_radix(&line.split_once(' ').unwrap().1[2..4], 16).unwrap()));
+    }
+
+    let exists = |position: &u8| {
+        !Loader::default().take(&[1, *position]).is_err_and(|error| error.to_string().contains("variant index"))
+    };
+    let kinds: BTreeSet<u8> = (0..u8::MAX).take_while(exists).collect();
+    assert!(found.is_subset(&kinds), "{found:?} are kinds of chunk");
+    assert_eq!(
+        Vec::from_iter(kinds.difference(&found)),
+        [&0; 0],
+        "no checkpoint has the variants of `Chunk` at these positions: add one to crates/core/tests/rules/checkpoints.rs"
+    );
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use bytes::Bytes;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::Heads;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
@@ -74,7 +75,7 @@ pub struct DeltaBase {
     /// The last record, and the heads of the hash chains.
     pub heads: Heads,
     /// The rules version after that record.
-    pub rules: u32,
+    pub rules: Rules,
     /// True to ask for the newest checkpoint, which saves replaying the missed records.
     pub wants_checkpoint: bool,
 }

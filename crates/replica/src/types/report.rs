@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::rules::Rules;
 use serde::{Deserialize, Serialize};
 
 /// A disk counts as hanging once a sync has taken this long, which is four times the slowest supported sync time.
@@ -19,7 +20,7 @@ pub(crate) const HANGS_AFTER: Duration = Duration::from_secs(2);
 pub struct NodeReport {
     pub version: Option<String>,
     /// The newest rules version that the node supports.
-    pub newest_rules: Option<u32>,
+    pub newest_rules: Option<Rules>,
     /// The machine that the node runs on, which it may share with others.
     pub machine: Option<String>,
     pub certificates: CertificateStatus,

@@ -1,5 +1,7 @@
 //! Options and errors for requests to a replica.
 
+use super::Phase;
+
 /// The phases in which a command may be submitted. Client requests need a serving node; the node's own commands do not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SubmitWhen {
@@ -45,7 +47,13 @@ pub enum Unavailable {
     },
     /// The node is starting, stopping, or has failed; nothing was proposed.
     #[error("this node is not serving requests: {0}")]
-    NotServing(String),
+    NotServing(Phase),
+    /// A task or a read of stored data has failed; nothing was proposed.
+    #[error("this node is not serving requests: {0}")]
+    Internal(String),
+    /// The write may have been applied, but this node cannot return its result.
+    #[error("this node is not serving requests: {0}")]
+    ResultLost(String),
     /// A large step of cluster time needs an administrator's approval; nothing was proposed.
     #[error("cluster time is far behind the nodes' clocks and must be set by an administrator")]
     TimeNotSet,
@@ -67,7 +75,20 @@ impl Unavailable {
     /// Returns true if the write was definitely not applied. Only then is a retry without an idempotency key safe.
     #[must_use]
     pub const fn surely_not_done(&self) -> bool {
-        !matches!(self, Unavailable::Unknown)
+        match self {
+            Unavailable::Unknown | Unavailable::ResultLost(_) => false,
+            Unavailable::NoLeader
+            | Unavailable::Busy
+            | Unavailable::Overloaded { .. }
+            | Unavailable::TooLarge { .. }
+            | Unavailable::NotServing(_)
+            | Unavailable::Internal(_)
+            | Unavailable::TimeNotSet
+            | Unavailable::Membership(_)
+            | Unavailable::NeedsUpgrade(_)
+            | Unavailable::NoCertificate
+            | Unavailable::ClocksDisagree(_) => true,
+        }
     }
 }
 

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::errors::{ClientWriteError, RaftError};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::stored::batch::encode_batch;
 use quartermaster_core::domain::time::Calendar;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};

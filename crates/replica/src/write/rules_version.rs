@@ -3,6 +3,7 @@
 //! This relies on the rules version, which is only raised once every node supports it.
 
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 
 use crate::Unavailable;
 
@@ -10,7 +11,7 @@ use crate::Unavailable;
 ///
 /// # Errors
 /// Fails if the command uses a feature of a later rules version.
-pub fn check_rules_version(rules: u32, command: &Command) -> Result<(), Unavailable> {
+pub fn check_rules_version(rules: Rules, command: &Command) -> Result<(), Unavailable> {
     match command.spec().since {
         Some(feature) if feature.rules > rules => Err(needs_upgrade(feature.name)),
         Some(_) | None => Ok(()),

@@ -71,8 +71,8 @@ pub(crate) fn submit_request<'a>(
 /// Proposes the command immediately and returns a future that resolves once this node has applied it.
 ///
 /// # Errors
-/// Fails if this node cannot apply the command. The error is [`Unavailable::Unknown`] if the command may have been
-/// applied anyway.
+/// Fails if this node cannot apply the command. [`Unavailable::surely_not_done`] is false if the command may have
+/// been applied anyway.
 pub(crate) fn submit<'a>(
     shared: &'a Shared,
     actor: &Actor,
@@ -109,7 +109,7 @@ fn propose<'a>(
 
     // Reject the write if too many applied records are still waiting in memory to be written to disk. A client's write
     // is also rejected while the node is busy, which means that it has a leader but gets nothing committed.
-    if shared.journal.tail_bytes() > MAX_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
+    if shared.storage.journal.tail_bytes() > MAX_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
         return Err(Unavailable::Busy);
     }
 
@@ -175,16 +175,17 @@ fn check_phase(shared: &Shared, when: SubmitWhen) -> Result<(), Unavailable> {
     if phase.serves() || (when == SubmitWhen::CatchingUpOrServing && phase.runs()) {
         return Ok(());
     }
-    Err(Unavailable::NotServing(phase.to_string()))
+    Err(Unavailable::NotServing(phase.clone()))
 }
 
 /// Returns the record of an earlier application of the same command.
 async fn original_record(shared: &Shared, seq: u64, deadline: Instant) -> Result<Record, Unavailable> {
-    let stored = timeout_at(deadline, shared.journal.fetch(seq)).await.map_err(|_elapsed| Unavailable::Unknown)?;
-    let stored = stored.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let stored =
+        timeout_at(deadline, shared.storage.journal.fetch(seq)).await.map_err(|_elapsed| Unavailable::Unknown)?;
+    let stored = stored.map_err(|error| Unavailable::ResultLost(error.to_string()))?;
     let original = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
     original.ok_or_else(|| {
-        Unavailable::NotServing(format!("record {seq}, the original result of this request, is no longer stored"))
+        Unavailable::ResultLost(format!("record {seq}, the original result of this request, is no longer stored"))
     })
 }
 

@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_system::durable;
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +29,7 @@ pub struct NodeFile {
     /// The cluster's rules version, if it is newer than that of the first release. That release rejects unknown keys
     /// and prints their names, so the name of this field serves as its error message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub needs_a_quartermaster_that_knows_rules: Option<u32>,
+    pub needs_a_quartermaster_that_knows_rules: Option<Rules>,
 }
 
 impl NodeFile {
@@ -73,7 +74,7 @@ impl NodeFile {
     ///
     /// # Errors
     /// Fails if the file cannot be read or written.
-    pub fn need_rules(data_dir: &Path, rules: u32) -> Result<(), ConfigError> {
+    pub fn need_rules(data_dir: &Path, rules: Rules) -> Result<(), ConfigError> {
         let mut file = NodeFile::read(data_dir)?;
         if file.needs_a_quartermaster_that_knows_rules >= Some(rules) {
             return Ok(());
@@ -121,9 +122,9 @@ mod tests {
         assert_eq!(NodeFile::read(dir.path()), Ok(file.clone()));
         assert!(!file.render().expect("text").contains("rules"), "the first release reads it");
         for rules in [6, 7, 6] {
-            NodeFile::need_rules(dir.path(), rules).expect("noted");
+            NodeFile::need_rules(dir.path(), Rules::new(rules)).expect("noted");
         }
-        let noted = NodeFile { needs_a_quartermaster_that_knows_rules: Some(7), ..file };
+        let noted = NodeFile { needs_a_quartermaster_that_knows_rules: Some(Rules::new(7)), ..file };
         assert_eq!(NodeFile::read(dir.path()), Ok(noted));
     }
 }

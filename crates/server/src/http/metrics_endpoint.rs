@@ -101,7 +101,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
         }
         text.text() + &recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default()
     });
-    Ok(task.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?)
+    Ok(task.await.map_err(|error| Unavailable::Internal(format!("the scrape failed: {error}")))?)
 }
 
 /// Writes the metrics that are derived from the replicated state.

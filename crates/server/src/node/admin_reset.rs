@@ -15,7 +15,6 @@ use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_replica::{Consistency, MemberStatus, Phase, Replica, Unavailable};
 use quartermaster_system::identity::{AdminReset, IdentityError, NodeIdentity};
 use tokio::time::{Instant, sleep};

@@ -18,7 +18,6 @@ use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, BackupE
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{BackupFiles, Consistency, Phase, Replica, Unavailable, resume_panic};

@@ -39,6 +39,7 @@ use quartermaster_api::Context;
 use quartermaster_api::auth::oidc::Providers;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::engine::ledger::known_rules;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_replica::apply::verify::Verification;
 use quartermaster_replica::metrics::{self, Recorder};
@@ -363,7 +364,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
 
 /// Returns a callback that records an upgraded cluster's rules version in `node.toml`, so that builds that lack this
 /// version refuse to start in the directory.
-fn rules_version_recorder(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<()> {
+fn rules_version_recorder(data_dir: std::path::PathBuf) -> impl Fn(Rules) -> std::io::Result<()> {
     move |rules| {
         if rules <= FIRST_RULES {
             return Ok(());

@@ -76,7 +76,7 @@ async fn invite(replica: &Replica, founder: &PreparedNode, deadline: Instant) ->
     for _ in founder.others().filter(|other| other.id >= next_node_id) {
         if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
             // A new cluster refuses this until it has upgraded itself to the latest rules version. The caller retries.
-            return Err(Unavailable::NotServing(format!("cannot create a ticket yet: {refusal:?}")));
+            return Err(Unavailable::Internal(format!("cannot create a ticket yet: {refusal:?}")));
         }
     }
     Ok(())

@@ -2,6 +2,7 @@
 
 use quartermaster_core::domain::name::{check_new_name, is_name};
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_presentation::address;
 
 use super::SetupError;
@@ -38,7 +39,7 @@ pub fn check_name(flag: &str, name: &str) -> Result<(), SetupError> {
 pub fn check_admin(name: &str) -> Result<(), SetupError> {
     let rule =
         "a user name must have 1 to 100 characters, without `/`, colons, control characters or surrounding spaces";
-    check_new_name(NEWEST_RULES, "user", name)
+    check_new_name(NEWEST_RULES, Word::USER, name)
         .map_err(|_refusal| SetupError::invalid(format!("invalid --admin {name}: {rule}")))
 }
 

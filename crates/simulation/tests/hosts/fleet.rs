@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use fastrand::Rng;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
 use quartermaster_testkit::for_each_seed;
 use quartermaster_testkit::world::{DAY_MS, START};
@@ -67,7 +68,7 @@ struct Fleet {
 }
 
 impl Fleet {
-    fn new(rules: u32, seed: u64) -> Fleet {
+    fn new(rules: Rules, seed: u64) -> Fleet {
         let site = Site::new(rules, seed);
         for (pool, entry) in [("web", "web-*"), ("shop", "shop-*"), ("lab", LISTED_HOST)] {
             site.create_pool(pool, entry);

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9};
 use quartermaster_simulation::Fault;
 use quartermaster_testkit::world::{DAY_MS, START};
@@ -19,7 +20,7 @@ pub(crate) fn host(name: &str, style: Style) -> Setup {
 }
 
 /// Returns a site with one host, whose logs are created a second after midnight.
-pub(crate) fn site(rules: u32, setup: Setup) -> Site {
+pub(crate) fn site(rules: Rules, setup: Setup) -> Site {
     let mut site = Site::new(rules, 0);
     site.pass(DAY_MS / 2 + 1_000);
     site.create_pool("web-1", "web-1");

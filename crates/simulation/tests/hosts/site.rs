@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_replica::in_memory::SavedReplica;
 use quartermaster_simulation::{Cluster, Fault};
@@ -40,7 +41,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) fn new(rules: u32, seed: u64) -> Site {
+    pub(crate) fn new(rules: Rules, seed: u64) -> Site {
         let cluster = Cluster::new(rules);
         cluster.run(Command::InstallLicense { license: Box::new(license("main", 100 * QUOTA)), replaced: None });
         cluster.create_user("agent", "reporter");

@@ -113,7 +113,7 @@ impl Drop for Team {
 
 impl Team {
     /// Creates a team that has no jobs yet.
-    pub(crate) fn new(rules: u32, capacity: Capacity, schedule: Schedule, random: Rng) -> Team {
+    pub(crate) fn new(rules: Rules, capacity: Capacity, schedule: Schedule, random: Rng) -> Team {
         let world = World::under(rules);
         let mut team = Team {
             world,
@@ -149,7 +149,7 @@ impl Team {
     }
 
     /// Creates the team of a seed, with its jobs and edits.
-    pub(crate) fn of_seed(seed: u64, rules: u32) -> Team {
+    pub(crate) fn of_seed(seed: u64, rules: Rules) -> Team {
         let mut random = Rng::with_seed(seed);
         let mean_ms = pick(&mut random, &[3_000, 6_000, 60_000, 3_600_000]);
         let spare = random.u64(0..=1);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quartermaster_core::domain::accounting::notice;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_12};
 use quartermaster_simulation::Cluster;
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ struct Trial {
 }
 
 impl Trial {
-    fn start(rules: u32, input: Input, is_service: bool, prepare: impl FnOnce(&mut Host)) -> Trial {
+    fn start(rules: Rules, input: Input, is_service: bool, prepare: impl FnOnce(&mut Host)) -> Trial {
         let cluster = Cluster::new(rules);
         cluster.create_user("agent", "reporter");
         let mut host = Host::new(&cluster, "web-1", input);

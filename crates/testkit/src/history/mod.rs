@@ -16,6 +16,7 @@ use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
@@ -215,7 +216,7 @@ fn command() -> impl Strategy<Value = Command> {
         1 => (0_u64..4).prop_map(|node| Command::Node(NodeCommand::Remove { node })),
         1 => Just(Command::DistrustKey { key: issuer().id }),
         2 => Just(Command::TrustKey(issuer())),
-        1 => (0_u32..3).prop_map(|rules| Command::AdoptRules { rules }),
+        1 => (0_u32..3).prop_map(|number| Command::AdoptRules { rules: Rules::new(number) }),
         1 => (1_u32..50).prop_map(|days| Command::ChangeSettings { settings: ChangeSettings { retention_days: Some(days), squash_threshold: Some(1), ..ChangeSettings::default() }, schedule: None }),
         1 => seats::license().prop_map(|license| Command::InstallLicense { license: Box::new(license), replaced: None }),
         1 => (0_u8..4).prop_map(|number| Command::RemoveLicense { license: sha256(&[format!("seats {number}").as_bytes()]) }),
@@ -250,7 +251,7 @@ pub fn step() -> impl Strategy<Value = Step> {
 }
 
 /// Runs a history that begins under `rules`. Returns the world, and a checkpoint from the middle of the history.
-pub fn run(rules: u32, steps: &[Step]) -> (World, Vec<u8>) {
+pub fn run(rules: Rules, steps: &[Step]) -> (World, Vec<u8>) {
     let mut world = World::under(rules);
     let mut halfway = Vec::new();
     for (number, step) in steps.iter().enumerate() {

@@ -1,7 +1,6 @@
 //! Invariants of jobs and account licenses.
 
 use quartermaster_core::domain::account::license::takes_seat;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 
 /// The invariants of jobs and of account licenses.

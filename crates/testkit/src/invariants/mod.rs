@@ -10,7 +10,6 @@ use quartermaster_core::domain::account::user_group::UserGroups;
 use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term, in_force, stack, warning};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::Quota;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::pattern::Patterns;
 use quartermaster_core::domain::slave::{MAX_MISSING_RANGES, MAX_OPEN_EPOCHS};
 use quartermaster_core::domain::state::State;

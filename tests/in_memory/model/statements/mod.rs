@@ -14,7 +14,7 @@ use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_12};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::BacklogReport;
@@ -285,7 +285,7 @@ impl Run {
         self.administer(UserCommand::DeleteUser { name: user.into() });
         self.deleted.insert(user);
         // The user leaves the queue first, so that none of their own seats is granted to them.
-        if self.pair.cluster.in_memory.view().state.rules >= 12 {
+        if self.pair.cluster.in_memory.view().state.rules >= RULES_12 {
             // Those jobs are cancelled, which is no denial.
             self.pair.model.sessions.retain(|session| session.user != user || !session.waits);
         }

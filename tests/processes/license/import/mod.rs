@@ -147,7 +147,8 @@ fn hidden_terms_keep_their_installed_values() {
     let mut version_7 = elastic(json!({"status": "active", "type": "platinum", "max_nodes": 16}));
     version_7["license"].as_object_mut().expect("an object").remove("max_resource_units");
     let stack = json!({"type": "fixed-sourcetype", "sourcetypes": ["itsi_*"], "stack_id": "fixed-sourcetype_0A1B"});
-    let partial: [&dyn Display; 4] = [&nuix(), &immuta(), &version_7, &splunk_list(&[with(splunk_as_in_file(), stack)])];
+    let partial: [&dyn Display; 4] =
+        [&nuix(), &immuta(), &version_7, &splunk_list(&[with(splunk_as_in_file(), stack)])];
     assert_eq!(actions(&import(&cluster, &partial, "")), ["unchanged"; 4].join(" "));
 
     let more: [&dyn Display; 2] =

@@ -17,6 +17,7 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
 use quartermaster_core::domain::seat::binding::{MAX_HOSTS_PER_READING, UNIT};
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_types::api::{
     FeatureHolder, Holding, Severity, SourceHolders, SourceKind, SourceLicense, SourceMessage, SourceProblem,
     SourceSurvey, Timestamp,
@@ -232,7 +233,8 @@ fn end_of(day: Date, zone: &TimeZone) -> Option<Timestamp> {
 /// the survey instead.
 fn hosts(features: &BTreeMap<String, Feature>, interval: Duration) -> SourceHolders {
     let all = features.iter().flat_map(|(name, feature)| {
-        let valid = feature.hosts().into_iter().filter(|(host, _)| check_text("host", host, MAX_NAME_CHARS).is_ok());
+        let valid =
+            feature.hosts().into_iter().filter(|(host, _)| check_text(Word::HOST, host, MAX_NAME_CHARS).is_ok());
         valid.map(move |(host, seats)| (tidy(name), host, seats))
     });
     let mut hosts: BTreeMap<String, BTreeMap<String, u64>> = BTreeMap::new();

@@ -142,7 +142,7 @@ pub(super) async fn explain(call: &mut Call, stored: &StoredRecord, record: &Rec
     let search = match before {
         Ok(before) => {
             let mut after = Ledger { state: State::clone(&before) };
-            after.replay(stored.bytes.clone()).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+            after.replay(stored.bytes.clone()).map_err(|error| Unavailable::Internal(error.to_string()))?;
             let subjects = tables::resolve(subjects, &before, &after.state);
             successes::changes(&mut explanation, record, &before, &after.state);
             tables::add(&mut explanation, &subjects, &after.state);

@@ -85,7 +85,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         ),
         Refusal::OutOfRange { what, asked, least, most } => because(
             "Numeric values must be within the allowed range.",
-            [RangeError { field: what, value: *asked, min: *least, max: *most }.condition()],
+            [RangeError { field: what.as_str(), value: *asked, min: *least, max: *most }.condition()],
             [],
         ),
         Refusal::RulesUnknown { current, newest, .. } => because(

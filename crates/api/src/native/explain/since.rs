@@ -86,8 +86,7 @@ impl LaterSearch<'_> {
                     return Ok(sentences);
                 }
 
-                let later =
-                    Record::decode(&stored.bytes).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+                let later = Record::decode(&stored.bytes).map_err(|error| Unavailable::Internal(error.to_string()))?;
                 let findings = self.findings(&later).into_iter();
                 sentences
                     .extend(findings.map(|finding| format!("Record {}, {}: {finding}.", later.seq, time(later.at))));

@@ -36,11 +36,11 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
                 name: name.into(),
                 settings: settings(&all),
                 day: calendar.today.into(),
-                rules,
+                rules: rules.number(),
             }
         }
         Event::SettingsChanged { settings: all } => ApiEvent::SettingsChanged { settings: settings(&all) },
-        Event::RulesAdopted { rules } => ApiEvent::RulesAdopted { rules },
+        Event::RulesAdopted { rules } => ApiEvent::RulesAdopted { rules: rules.number() },
         Event::KeyTrusted { key } => ApiEvent::KeyTrusted {
             key: schema::EventKey { id: key.id.into(), algorithm: algorithm(key.algorithm), label: key.label.into() },
         },

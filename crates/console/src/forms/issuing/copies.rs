@@ -1,5 +1,6 @@
 //! Plans the copies of vendors' licenses, and turns the plan's open decisions into questions.
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::{
     Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, name_and_id,
@@ -39,7 +40,7 @@ pub(super) struct Import {
     pub(super) inputs: Vec<Input>,
     pub(super) installed: Vec<License>,
     pub(super) now: Timestamp,
-    pub(super) rules: u32,
+    pub(super) rules: Rules,
     /// The id of the license that the form itself renews, or replaces.
     pub(super) renewed: Option<String>,
     pub(super) replaced: Option<String>,

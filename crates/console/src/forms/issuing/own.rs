@@ -1,5 +1,6 @@
 //! Plans the form for the site's own quota or seats.
 
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::own::{Amount, Target, check_distinct, non_zero, parse_expiry, parse_seats};
 use quartermaster_types::api::{License, Timestamp};
@@ -54,7 +55,7 @@ impl Order {
         Ok(())
     }
 
-    pub(super) fn propose(self, installed: &[License], now: Timestamp, rules: u32) -> Result<Proposal> {
+    pub(super) fn propose(self, installed: &[License], now: Timestamp, rules: Rules) -> Result<Proposal> {
         let mut proposal = Proposal::default();
         for amount in self.amounts {
             let target = Target::new(amount, self.expires, installed)?;

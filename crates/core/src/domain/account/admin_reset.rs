@@ -12,6 +12,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, Set, check_name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of resets in a cluster's lifetime. Each is remembered forever, and requires a restart and the
 /// operator's key.
@@ -20,14 +21,14 @@ const MAX_ADMIN_RESETS: usize = 10_000;
 /// Gives the account a new password and all rights, and revokes its tokens so that old credentials stop working. The
 /// limits on accounts and roles do not apply, because there may be no administrator left to make room.
 pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name) -> Result<Vec<Event>, Refusal> {
-    check_name("user", name)?;
+    check_name(Word::USER, name)?;
     check_not_system(name)?;
     check_password(password)?;
     if state.accounts.admin_resets.contains(request) {
         return Err(Refusal::AdminResetUsed);
     }
     if state.accounts.admin_resets.len() >= MAX_ADMIN_RESETS {
-        return Err(Refusal::TooMany { what: "resets of administrators".into(), limit: MAX_ADMIN_RESETS as u64 });
+        return Err(Refusal::TooMany { what: Word::RESETS_OF_ADMINISTRATORS, limit: MAX_ADMIN_RESETS as u64 });
     }
 
     let before = state.accounts.users.get(name);

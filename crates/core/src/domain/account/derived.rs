@@ -22,7 +22,6 @@ use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::job::JobCommand;
 use crate::domain::name::{Map, Name};
-use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::state::State;
@@ -92,10 +91,12 @@ pub enum Entry {
 
 impl DerivedCredentials {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let logins = self.logins.iter().map(|(token, login)| Entry::Login(*token, login.clone()));
-        let askers = self.askers.iter().map(|(seat, asker)| Entry::Asker(*seat, asker.clone()));
-        let sources = self.sources.iter().map(|(token, source)| Entry::Source(*token, *source));
-        let api_sources = self.api_sources.iter().map(|(token, source)| Entry::ApiSource(*token, *source));
+        let DerivedCredentials { logins, askers, sources, api_sources } = self;
+
+        let logins = logins.iter().map(|(token, login)| Entry::Login(*token, login.clone()));
+        let askers = askers.iter().map(|(seat, asker)| Entry::Asker(*seat, asker.clone()));
+        let sources = sources.iter().map(|(token, source)| Entry::Source(*token, *source));
+        let api_sources = api_sources.iter().map(|(token, source)| Entry::ApiSource(*token, *source));
         logins.chain(askers).chain(sources).chain(api_sources)
     }
 

@@ -40,4 +40,11 @@ impl ExpiredTokens {
             self.by_hash.remove(&oldest);
         }
     }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> &Set<(Moment, Hash)> {
+        // The ignored field is rebuilt.
+        let ExpiredTokens { by_time, by_hash: _ } = self;
+        by_time
+    }
 }

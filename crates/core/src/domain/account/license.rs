@@ -17,6 +17,7 @@ use crate::domain::license::{License, LicenseId, LicenseStatus};
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Maximum number of seats in one license. The sum over a thousand licenses still fits easily into 64 bits.
@@ -97,6 +98,13 @@ impl AccountLicenses {
             self.installed.insert(entry.number, id);
         }
     }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> &Map<LicenseId, AccountLicense> {
+        // The ignored field is rebuilt.
+        let AccountLicenses { by_id, installed: _ } = self;
+        by_id
+    }
 }
 
 /// The number of licensed accounts.
@@ -110,23 +118,22 @@ pub struct AccountSeats {
 
 /// Validates the terms of an account license.
 pub(in crate::domain) fn check(state: &State, license: &License, grant: &AccountGrant) -> Result<(), Refusal> {
-    check_range("seats", grant.seats, 0, MAX_ACCOUNT_SEATS)?;
-    check_range("soft seats", grant.soft_seats, 0, MAX_ACCOUNT_SEATS)?;
+    check_range(Word::SEATS, grant.seats, 0, MAX_ACCOUNT_SEATS)?;
+    check_range(Word::SOFT_SEATS, grant.soft_seats, 0, MAX_ACCOUNT_SEATS)?;
     for switches in [&grant.features, &grant.handlers] {
-        check_range("features or handlers", switches.len() as u64, 0, MAX_SWITCHES as u64)?;
-        switches.keys().try_for_each(|name| check_text("feature or handler", name, MAX_NAME_CHARS))?;
+        check_range(Word::FEATURES_OR_HANDLERS, switches.len() as u64, 0, MAX_SWITCHES as u64)?;
+        switches.keys().try_for_each(|name| check_text(Word::FEATURE_OR_HANDLER, name, MAX_NAME_CHARS))?;
     }
-    check_text("notice", &grant.notice, MAX_NOTICE_CHARS)?;
-    check_text("notice", &grant.notice_on_expire, MAX_NOTICE_CHARS)?;
+    check_text(Word::NOTICE, &grant.notice, MAX_NOTICE_CHARS)?;
+    check_text(Word::NOTICE, &grant.notice_on_expire, MAX_NOTICE_CHARS)?;
 
     match state.accounts.licenses.get(license.id) {
         Some(before) if before.removed && before.hard_delete => {
             Err(Refusal::LicenseRemovedForGood { license: license.id })
         }
-        None if state.accounts.licenses.by_id().len() >= MAX_ACCOUNT_LICENSES => Err(Refusal::TooMany {
-            what: "licenses for accounts, removed ones too".into(),
-            limit: MAX_ACCOUNT_LICENSES as u64,
-        }),
+        None if state.accounts.licenses.by_id().len() >= MAX_ACCOUNT_LICENSES => {
+            Err(Refusal::TooMany { what: Word::ACCOUNT_LICENSES, limit: MAX_ACCOUNT_LICENSES as u64 })
+        }
         Some(_) | None => Ok(()),
     }
 }

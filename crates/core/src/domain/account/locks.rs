@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
+/// The start of each lockout, by user and address.
+type LockOutStarts = Map<(Name, Name), LockOutStart>;
+
 /// Lockouts by user and address, with their end times. Checkpoints depend on the order of the fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locks {
@@ -18,7 +21,7 @@ pub struct Locks {
     // version that can unlock users.
     /// The start of each lockout.
     #[serde(skip)]
-    begun: Map<(Name, Name), LockOutStart>,
+    begun: LockOutStarts,
     /// The journal position at which each user was last unlocked. Earlier lockouts, and the failed logins that nodes
     /// have counted, no longer apply. This makes unlocking O(1) in the number of addresses.
     #[serde(skip)]
@@ -90,12 +93,6 @@ impl Locks {
         &self.unlocked
     }
 
-    /// Returns when lockouts began.
-    #[must_use]
-    pub fn begun(&self) -> &Map<(Name, Name), LockOutStart> {
-        &self.begun
-    }
-
     /// Ends all lockouts of a user. `after` is the position of the last record.
     pub fn unlock(&mut self, user: &Name, after: u64) {
         self.unlocked.insert(user.clone(), after);
@@ -154,5 +151,12 @@ impl Locks {
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.deadlines.len() == self.ends.len() && self.begun.len() <= self.ends.len()
+    }
+
+    /// Returns what a checkpoint stores outside its frame: when lockouts began, and when users were unlocked.
+    pub(in crate::domain) fn stored(&self) -> (&LockOutStarts, &Map<Name, u64>) {
+        // The ignored fields are in the frame.
+        let Locks { begun, unlocked, ends: _, deadlines: _ } = self;
+        (begun, unlocked)
     }
 }

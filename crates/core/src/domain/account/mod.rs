@@ -38,13 +38,13 @@ use super::event::Event;
 use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::seat::event::{EndCause, SeatEvent};
 use super::slave::pattern;
 use super::state::{FIRST_RULES, State};
 use super::time::Moment;
 use super::{evolve, seat};
 use crate::codec::sha256::Hash;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of users. Any change that could remove the last administrator visits all of them.
 pub const MAX_USERS: usize = 10_000;
@@ -151,7 +151,7 @@ fn find_user<'a>(state: &'a State, name: &Name) -> Result<&'a User, Refusal> {
 
 pub(super) fn check_password(password: &Name) -> Result<(), Refusal> {
     let is_valid = !password.is_empty() && password.len() <= MAX_PHC_CHARS;
-    if is_valid { Ok(()) } else { Err(Refusal::BadName { what: "password hash".into(), name: Name::default() }) }
+    if is_valid { Ok(()) } else { Err(Refusal::BadName { what: Word::PASSWORD_HASH, name: Name::default() }) }
 }
 
 /// Refuses roles that do not exist, and roles with rights that the actor does not have.
@@ -180,17 +180,17 @@ fn create_user(
     roles: &Set<Name>,
     slave: Option<&SlaveId>,
 ) -> Result<Vec<Event>, Refusal> {
-    check_new_name(state.rules, "user", name)?;
+    check_new_name(state.rules, Word::USER, name)?;
     check_password(password)?;
     check_not_system(name)?;
     if state.accounts.users.contains_key(name) {
         return Err(Refusal::UserExists { user: name.clone() });
     }
     if state.accounts.users.len() >= MAX_USERS {
-        return Err(Refusal::TooMany { what: "users".into(), limit: MAX_USERS as u64 });
+        return Err(Refusal::TooMany { what: Word::USERS, limit: MAX_USERS as u64 });
     }
 
-    check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
+    check_range(Word::ROLES, roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
     check_roles(state, intent, roles)?;
     let slave = slave.map(|slave| slave_scope(state, slave)).transpose()?;
 
@@ -207,14 +207,14 @@ fn create_user(
 
 /// Refuses the name `system`, which is reserved for the cluster's own actions.
 fn check_not_system(name: &Name) -> Result<(), Refusal> {
-    if **name == *"system" { Err(Refusal::BadName { what: "user".into(), name: name.clone() }) } else { Ok(()) }
+    if **name == *"system" { Err(Refusal::BadName { what: Word::USER, name: name.clone() }) } else { Ok(()) }
 }
 
 /// Returns the stored form of the slave or pattern that a user may report for.
 fn slave_scope(state: &State, entered: &str) -> Result<SlaveId, Refusal> {
     let slave = pattern::entered(state, entered)?;
     let is_valid = state.rules.has_slave_patterns() || is_name(&slave);
-    if is_valid { Ok(slave) } else { Err(Refusal::BadName { what: "slave".into(), name: slave }) }
+    if is_valid { Ok(slave) } else { Err(Refusal::BadName { what: Word::SLAVE, name: slave }) }
 }
 
 fn edit_user(
@@ -234,7 +234,7 @@ fn edit_user(
 
     let mut user = before.clone();
     if let Some(roles) = roles {
-        check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
+        check_range(Word::ROLES, roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
         check_roles(state, intent, roles.iter().filter(|role| !before.roles.contains(*role)))?;
         user.roles = roles.clone();
     }
@@ -354,7 +354,7 @@ fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
 fn put_role(state: &State, intent: &Intent, name: &Name, rights: &Set<Right>) -> Result<Vec<Event>, Refusal> {
     // An existing role keeps its name, even if the current rules would refuse it.
     let naming_rules = if state.accounts.roles.contains_key(name) { FIRST_RULES } else { state.rules };
-    check_new_name(naming_rules, "role", name)?;
+    check_new_name(naming_rules, Word::ROLE, name)?;
     check_within_own(state, &intent.actor, rights)?;
 
     match state.accounts.roles.get(name) {
@@ -365,7 +365,7 @@ fn put_role(state: &State, intent: &Intent, name: &Name, rights: &Set<Right>) ->
             check_still_managed(state, name, rights)?;
         }
         None if state.accounts.roles.len() >= MAX_ROLES => {
-            return Err(Refusal::TooMany { what: "roles".into(), limit: MAX_ROLES as u64 });
+            return Err(Refusal::TooMany { what: Word::ROLES, limit: MAX_ROLES as u64 });
         }
         None => {}
     }
@@ -411,10 +411,10 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     if *request.user != intent.actor.user {
         check_not_above(state, intent, request.user, user)?;
     }
-    check_text("label", request.label, MAX_NAME_CHARS)?;
-    check_range("ttl_ms", request.ttl_ms, 1_000, MAX_TOKEN_MS)?;
+    check_text(Word::LABEL, request.label, MAX_NAME_CHARS)?;
+    check_range(Word::TTL_MS, request.ttl_ms, 1_000, MAX_TOKEN_MS)?;
     if state.accounts.tokens.with_hash(&request.hash).is_some() {
-        return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
+        return Err(Refusal::BadName { what: Word::TOKEN_HASH, name: Name::default() });
     }
 
     // A retry with the same idempotency key gives the earlier token a new secret, and creates no second one.
@@ -426,7 +426,7 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     }
 
     if state.accounts.tokens.len() >= MAX_TOKENS {
-        return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS as u64 });
+        return Err(Refusal::TooMany { what: Word::TOKENS, limit: MAX_TOKENS as u64 });
     }
     let mut events = Vec::from_iter(make_room_for_token(state, request)?);
 
@@ -456,7 +456,7 @@ fn make_room_for_token(state: &State, request: &TokenRequest<'_>) -> Result<Opti
     if may_evict && let Some(oldest) = oldest {
         return Ok(Some(Event::TokensEnded { ids: vec![oldest.id] }));
     }
-    Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 })
+    Err(Refusal::TooMany { what: Word::TOKENS_OF_USER, limit: MAX_TOKENS_PER_USER as u64 })
 }
 
 fn revoke_token(state: &State, id: u64) -> Result<Vec<Event>, Refusal> {
@@ -467,9 +467,9 @@ fn revoke_token(state: &State, id: u64) -> Result<Vec<Event>, Refusal> {
 }
 
 fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<Vec<Event>, Refusal> {
-    check_text("user", user, MAX_NAME_CHARS)?;
-    check_text("address", address, MAX_NAME_CHARS)?;
-    check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
+    check_text(Word::USER, user, MAX_NAME_CHARS)?;
+    check_text(Word::ADDRESS, address, MAX_NAME_CHARS)?;
+    check_range(Word::FOR_MS, for_ms, 1, MAX_LOCKOUT_MS)?;
 
     let is_locked = state.accounts.locks.get(user, address).is_some();
     // Anybody can trigger lockouts for nonexistent users, so leave room for those that protect real accounts.
@@ -479,7 +479,7 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
         Limits::of(state.rules).lockouts_for_unknown_users
     };
     if !is_locked && state.accounts.locks.len() >= max {
-        return Err(Refusal::TooMany { what: "lock-outs".into(), limit: max as u64 });
+        return Err(Refusal::TooMany { what: Word::LOCKOUTS, limit: max as u64 });
     }
     Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
 }

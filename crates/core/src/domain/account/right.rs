@@ -9,7 +9,6 @@ use crate::domain::command::{Command, CommandKind, Intent};
 use crate::domain::job;
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// The authorization that a command requires.

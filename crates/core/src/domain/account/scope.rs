@@ -12,10 +12,10 @@
 use crate::domain::event::Event;
 use crate::domain::name::{Name, SlaveId, check_new_name};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::is_same;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Returns the only source that an account may report on, or `None` if it may report on any. A stored pattern is
 /// not the name of any source.
@@ -57,7 +57,7 @@ pub(in crate::domain) fn is_scoped(state: &State, user: &str) -> bool {
 /// Returns the event that changes a user's source scope, or `None` if it is unchanged.
 pub(super) fn set_source(state: &State, name: &Name, source: Option<&Name>) -> Result<Option<Event>, Refusal> {
     if let Some(source) = source {
-        check_new_name(state.rules, "source", source)?;
+        check_new_name(state.rules, Word::SOURCE, source)?;
     }
     if state.accounts.sources.get(name) == source {
         return Ok(None);

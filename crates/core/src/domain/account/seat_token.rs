@@ -7,7 +7,6 @@ use super::user::{Credential, Right, Token, UserCommand};
 use crate::domain::command::{Command, Intent};
 use crate::domain::job::{JobCommand, session_of};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::seat::{SeatCommand, Session};
 use crate::domain::state::State;
 

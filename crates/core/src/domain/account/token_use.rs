@@ -7,8 +7,8 @@ use super::user::Token;
 use crate::domain::event::Event;
 use crate::domain::name::check_range;
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// A use is recorded only if the previous one is at least this old, so a busy token is recorded 24 times a day.
@@ -42,7 +42,7 @@ pub fn expiring(state: &State) -> impl Iterator<Item = &Token> {
 
 /// Records the use of tokens, skipping those that have ended or whose use another node has just recorded.
 pub(super) fn record(state: &State, ids: &[u64]) -> Result<Vec<Event>, Refusal> {
-    check_range("tokens", ids.len() as u64, 0, MAX_USES as u64)?;
+    check_range(Word::TOKENS, ids.len() as u64, 0, MAX_USES as u64)?;
     let is_new = |id: &u64| state.accounts.tokens.get(*id).is_some_and(|token| is_due(state, token));
     let ids: Vec<u64> = ids.iter().copied().filter(is_new).collect();
     Ok(if ids.is_empty() { Vec::new() } else { vec![Event::TokensUsed { ids }] })

@@ -160,4 +160,12 @@ impl Tokens {
     pub fn is_consistent(&self) -> bool {
         [self.by_hash.len(), self.by_owner.len(), self.deadlines.len()] == [self.len(); 3]
     }
+
+    /// Returns what a checkpoint stores: the tokens, and their last use.
+    pub(in crate::domain) fn stored(&self) -> (&Map<u64, Token>, &Map<u64, Moment>) {
+        // The ignored fields are rebuilt.
+        let Tokens { by_id, last_used, by_hash: _, by_owner: _, deadlines: _, counts: _, job_logins: _, long_lived: _ } =
+            self;
+        (by_id, last_used)
+    }
 }

@@ -13,9 +13,9 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
 use crate::domain::pool::owner;
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::seat;
 use crate::domain::state::{FIRST_RULES, State};
+use crate::domain::stored::words::Word;
 
 /// Maximum number of user groups.
 pub const MAX_USER_GROUPS: usize = 1_000;
@@ -108,6 +108,13 @@ impl UserGroups {
             self.by_user.remove(user);
         }
     }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> &Map<Name, UserGroup> {
+        // The ignored field is rebuilt.
+        let UserGroups { by_name, by_user: _ } = self;
+        by_name
+    }
 }
 
 /// Creates or replaces a group. Since rules version 9, a member who is missing from `members` stays if they may be in
@@ -122,10 +129,10 @@ pub(in crate::domain) fn put(
     let existing = state.accounts.user_groups.get(name);
     // An existing group keeps its name, even if the current rules would refuse it.
     let naming_rules = if existing.is_some() { FIRST_RULES } else { state.rules };
-    check_new_name(naming_rules, "user group", name)?;
-    check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
+    check_new_name(naming_rules, Word::USER_GROUP, name)?;
+    check_range(Word::ROLES, roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
     if existing.is_none() && state.accounts.user_groups.by_name().len() >= MAX_USER_GROUPS {
-        return Err(Refusal::TooMany { what: "user groups".into(), limit: MAX_USER_GROUPS as u64 });
+        return Err(Refusal::TooMany { what: Word::USER_GROUPS, limit: MAX_USER_GROUPS as u64 });
     }
 
     let before = existing.cloned().unwrap_or_default();
@@ -196,8 +203,8 @@ struct MemberChange {
 /// rights that the actor lacks.
 fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberChange) -> Result<Option<Event>, Refusal> {
     let MemberChange { joined, left, members_before } = change;
-    check_range("changed members", (joined.len() + left.len()) as u64, 0, MAX_MEMBER_CHANGES as u64)?;
-    check_range("members", (members_before + joined.len() - left.len()) as u64, 0, MAX_GROUP_MEMBERS as u64)?;
+    check_range(Word::CHANGED_MEMBERS, (joined.len() + left.len()) as u64, 0, MAX_MEMBER_CHANGES as u64)?;
+    check_range(Word::MEMBERS, (members_before + joined.len() - left.len()) as u64, 0, MAX_GROUP_MEMBERS as u64)?;
 
     for user in joined.iter().chain(&left) {
         let account = state.accounts.users.get(user).ok_or_else(|| Refusal::NoSuchUser { user: user.clone() })?;
@@ -205,7 +212,7 @@ fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberCha
     }
     for user in &joined {
         let groups = state.accounts.user_groups.of_user(user).count();
-        check_range("groups of a user", groups as u64 + 1, 0, MAX_GROUPS_PER_USER as u64)?;
+        check_range(Word::GROUPS_OF_USER, groups as u64 + 1, 0, MAX_GROUPS_PER_USER as u64)?;
     }
 
     let has_changes = !joined.is_empty() || !left.is_empty();

@@ -17,8 +17,8 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
 use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Day, WrongDays};
 
 /// Maximum number of adjustments for the days that are kept.
@@ -111,11 +111,11 @@ fn add_changes(state: &State, mut changes: Vec<(&Target, i64)>, volume: &mut Vol
 pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<Vec<Event>, Refusal> {
     let AdjustUsage { day, pool: name, index, bytes, reason } = request.clone();
     if !state.rules.has_adjustments() {
-        return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_9 });
     }
-    check_text("reason", &reason, MAX_REASON_CHARS)?;
-    check_text("index", index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
-    check_range("the day's number", day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
+    check_text(Word::REASON, &reason, MAX_REASON_CHARS)?;
+    check_text(Word::INDEX, index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
+    check_range(Word::DAY_NUMBER, day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
 
     // Adjustments may subtract at most what was reported, which includes late usage.
     let mut reported = volume::on(state, day).unwrap_or_default();
@@ -127,16 +127,11 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     let others = of_pool(state, day, pool).filter(|other| other.target != target);
     let total = others.map(|other| other.bytes).fold(bytes, i64::saturating_add);
     let subtracted_bytes = total.min(0).unsigned_abs();
-    check_range(
-        "the bytes that all adjustments subtract from this pool and day",
-        subtracted_bytes,
-        0,
-        reported.bytes_of(pool),
-    )?;
+    check_range(Word::SUBTRACTED_BYTES, subtracted_bytes, 0, reported.bytes_of(pool))?;
 
     let adjustments = &state.accounting.adjustments;
     if bytes != 0 && adjustments.len() >= MAX_ADJUSTMENTS && !adjustments.contains_key(&target) {
-        return Err(Refusal::TooMany { what: "adjustments".into(), limit: MAX_ADJUSTMENTS as u64 });
+        return Err(Refusal::TooMany { what: Word::ADJUSTMENTS, limit: MAX_ADJUSTMENTS as u64 });
     }
 
     let adjustment = Adjustment { target, pool_name: name.unwrap_or_default(), bytes, reason };

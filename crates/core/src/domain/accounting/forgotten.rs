@@ -14,7 +14,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::domain::name::Map;
-use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::canonical;
 use crate::domain::slave::{Epochs, MAX_CLOSED_EPOCHS, Slave};
 use crate::domain::state::State;

@@ -92,7 +92,9 @@ pub(in crate::domain) struct LateUsage {
 
 impl LateUsage {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
-        self.counted.values().cloned().map(Entry::Counted).chain(self.refused.values().cloned().map(Entry::Refused))
+        // The ignored field is rebuilt.
+        let LateUsage { counted, refused, stored_bytes: _ } = self;
+        counted.values().cloned().map(Entry::Counted).chain(refused.values().cloned().map(Entry::Refused))
     }
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {

@@ -5,7 +5,6 @@
 //! complete.
 
 use super::MAX_DAYS;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day, Moment};
 

@@ -82,22 +82,38 @@ pub(super) enum Part {
 }
 
 impl Accounting {
-    pub(super) fn parts(&self) -> impl Iterator<Item = Part> + '_ {
-        let [open_seats, open_workers] = self.open.clone();
-        let forgotten =
-            (self.forgotten != DiscardedSequences::default()).then(|| Part::Forgotten(self.forgotten.clone()));
-        self.volume
+    /// Returns what a checkpoint stores: most data as parts, and the two collections that have their own kinds of chunk.
+    pub(super) fn stored(&self) -> (impl Iterator<Item = Part>, &LateUsage, &Notices) {
+        let Accounting {
+            volume,
+            seats,
+            open,
+            workers,
+            demand,
+            open_demand,
+            lost,
+            restored_at,
+            adjustments,
+            late_usage,
+            forgotten,
+            notices,
+        } = self;
+
+        let [open_seats, open_workers] = open.clone();
+        let forgotten = (*forgotten != DiscardedSequences::default()).then(|| Part::Forgotten(forgotten.clone()));
+        let parts = volume
             .parts(Part::Volume)
-            .chain(self.seats.parts(Part::Seats))
+            .chain(seats.parts(Part::Seats))
             .chain(open_seats.map(Part::Open))
-            .chain(self.workers.parts(Part::Workers))
+            .chain(workers.parts(Part::Workers))
             .chain(open_workers.map(Part::OpenWorkers))
-            .chain(self.demand.parts(Part::Demand))
-            .chain(self.open_demand.clone().map(Part::OpenDemand))
-            .chain(self.lost.parts(|day, _| Part::Lost(day)))
-            .chain(self.restored_at.map(Part::RestoredAt))
-            .chain(self.adjustments.values().cloned().map(Part::Adjustment))
-            .chain(forgotten)
+            .chain(demand.parts(Part::Demand))
+            .chain(open_demand.clone().map(Part::OpenDemand))
+            .chain(lost.parts(|day, _| Part::Lost(day)))
+            .chain(restored_at.map(Part::RestoredAt))
+            .chain(adjustments.values().cloned().map(Part::Adjustment))
+            .chain(forgotten);
+        (parts, late_usage, notices)
     }
 
     pub(super) fn load(&mut self, part: Part) {

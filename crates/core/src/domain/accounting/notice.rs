@@ -17,6 +17,7 @@ use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Day, Moment, WrongDays};
 use crate::domain::usage::placement;
 
@@ -107,7 +108,9 @@ pub(in crate::domain) struct Notices {
 
 impl Notices {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Arc<StoredNotice>> {
-        self.by_key.values().cloned()
+        // The ignored field is rebuilt.
+        let Notices { by_key, counts_by_account: _ } = self;
+        by_key.values().cloned()
     }
 
     pub(in crate::domain) fn insert(&mut self, stored: Arc<StoredNotice>) {
@@ -147,16 +150,16 @@ impl ReportNotices {
     /// Fails if a name is invalid or a limit is exceeded.
     pub fn check(&self) -> Result<(), Refusal> {
         let count = self.current.len() + self.withdrawn.len();
-        check_range("notices", count as u64, 0, MAX_NOTICES_PER_REQUEST as u64)?;
+        check_range(Word::NOTICES, count as u64, 0, MAX_NOTICES_PER_REQUEST as u64)?;
 
         for key in self.keys() {
-            check_name("slave", &key.slave)?;
-            check_text("subject", &key.subject, MAX_NOTICE_CHARS)?;
+            check_name(Word::SLAVE, &key.slave)?;
+            check_text(Word::SUBJECT, &key.subject, MAX_NOTICE_CHARS)?;
         }
         for notice in &self.current {
-            check_text("detail", &notice.detail, MAX_NOTICE_CHARS)?;
+            check_text(Word::DETAIL, &notice.detail, MAX_NOTICE_CHARS)?;
             if notice.kind == NoticeKind::HostName {
-                check_name("host", &notice.key.subject)?;
+                check_name(Word::HOST, &notice.key.subject)?;
             }
         }
         Ok(())
@@ -212,7 +215,7 @@ pub(in crate::domain) fn report(state: &State, account: &Name, request: &ReportN
     let is_fleet = scope::is_fleet(scope::own_slave(state, account).as_ref());
     let limit = if is_fleet { MAX_FLEET_NOTICES } else { MAX_SINGLE_SLAVE_NOTICES };
     if added > 0 && notices.count_of(account) + added > limit {
-        return Err(Refusal::TooMany { what: "notices of this user".into(), limit: limit as u64 });
+        return Err(Refusal::TooMany { what: Word::NOTICES_OF_USER, limit: limit as u64 });
     }
 
     let stored = |notice| Event::from(NoticeEvent::Stored { notice, account: account.clone() });

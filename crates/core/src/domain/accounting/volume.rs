@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::day;

@@ -9,6 +9,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Minimum interval between scheduled backups.
@@ -156,7 +157,7 @@ pub(in crate::domain) fn decide(state: &State, command: &BackupCommand) -> Resul
         BackupCommand::Begin { .. } if state.backups.running(state.now).is_some() => Ok(vec![]),
         BackupCommand::Begin { node } => Ok(vec![Event::Backup(BackupEvent::Began { node: *node })]),
         BackupCommand::End(backup) => {
-            check_range("record", backup.seq, 0, state.heads.seq)?;
+            check_range(Word::RECORD, backup.seq, 0, state.heads.seq)?;
             let error = backup.error.chars().take(MAX_ERROR_CHARS).collect::<String>().into();
             Ok(vec![Event::Backup(BackupEvent::Ended(Box::new(Backup { ended: state.now, error, ..backup.clone() })))])
         }
@@ -173,9 +174,9 @@ pub fn change(state: &State, change: &ChangeSettings, schedule: ChangeSchedule) 
     let new_every = schedule.every_ms.unwrap_or(every_ms);
     let new_keep = schedule.keep.unwrap_or(keep);
     if new_every != 0 {
-        check_range("backup_every_ms", new_every, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
+        check_range(Word::BACKUP_EVERY_MS, new_every, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
     }
-    check_range("backup_keep", u64::from(new_keep), 1, MAX_KEEP)?;
+    check_range(Word::BACKUP_KEEP, u64::from(new_keep), 1, MAX_KEEP)?;
 
     if (new_every, new_keep) != (every_ms, keep) {
         events.push(Event::Backup(BackupEvent::Scheduled { every_ms: new_every, keep: new_keep }));

@@ -13,15 +13,15 @@ use crate::domain::state::{FIRST_RULES, State};
 use crate::domain::{accounting, license, seat, usage};
 
 /// Decides `AdoptRules` as the first release does: only the rules that it already has are accepted.
-pub(in crate::domain) fn adopt(state: &State, rules: u32) -> Result<Vec<Event>, Refusal> {
+pub(in crate::domain) fn adopt(state: &State, rules: Rules) -> Result<Vec<Event>, Refusal> {
     if rules == state.rules && rules == FIRST_RULES {
         return Ok(vec![]);
     }
-    Err(Refusal::RulesUnknown { asked: rules, current: state.rules, newest: FIRST_RULES })
+    Err(Refusal::RulesUnknown { asked: rules.number(), current: state.rules.number(), newest: FIRST_RULES.number() })
 }
 
 /// Returns the events that `rules` would have recorded by now, but the rules in force have not.
-pub(super) fn backfill(state: &State, rules: u32) -> Vec<Event> {
+pub(super) fn backfill(state: &State, rules: Rules) -> Vec<Event> {
     if rules.backfills_final_totals() && !state.rules.backfills_final_totals() {
         return usage::legacy::backfill_final_totals(state).collect();
     }
@@ -30,7 +30,7 @@ pub(super) fn backfill(state: &State, rules: u32) -> Vec<Event> {
 
 /// Adapts a state that was built under the rules `before` to the rules that it has just adopted. An upgrade can skip
 /// versions, so several steps may apply.
-pub(super) fn migrate(state: &mut State, before: u32) {
+pub(super) fn migrate(state: &mut State, before: Rules) {
     let rules = state.rules;
     if rules.covers_last_day() && !before.covers_last_day() {
         license::legacy::cover_last_days(state);

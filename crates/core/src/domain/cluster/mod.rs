@@ -21,6 +21,8 @@ use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
 use super::state::{FIRST_RULES, NEWEST_RULES, State};
 use super::time::{Calendar, Stamp};
+use crate::domain::rules::Rules;
+use crate::domain::stored::words::Word;
 
 /// The first command of every log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,9 +74,9 @@ const FIRST_GROUP: &str = "Enterprise";
 
 /// Creates a cluster: its first node, the built-in roles, its first administrator.
 pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<Vec<Event>, Refusal> {
-    check_name("cluster id", &init.cluster_id)?;
-    check_name("cluster", &init.name)?;
-    check_name("user", &init.admin)?;
+    check_name(Word::CLUSTER_ID, &init.cluster_id)?;
+    check_name(Word::CLUSTER, &init.name)?;
+    check_name(Word::USER, &init.admin)?;
     check_password(&init.password)?;
 
     let mut events = vec![Event::ClusterInitialized {
@@ -115,7 +117,7 @@ pub(super) fn initialized(
     name: &Name,
     settings: &Settings,
     calendar: &Calendar,
-    rules: u32,
+    rules: Rules,
 ) {
     state.cluster_id = cluster_id.clone();
     state.cluster_name = name.clone();
@@ -129,7 +131,7 @@ pub(super) fn initialized(
 
 /// Adopts newer rules. The accepting node has checked that all members support them. Repeating the command changes
 /// nothing.
-pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
+pub(super) fn upgrade(state: &State, rules: Rules) -> Vec<Event> {
     if rules <= state.rules {
         return vec![];
     }
@@ -138,7 +140,7 @@ pub(super) fn upgrade(state: &State, rules: u32) -> Vec<Event> {
     events
 }
 
-pub(super) fn upgraded(state: &mut State, rules: u32) {
+pub(super) fn upgraded(state: &mut State, rules: Rules) {
     let before = std::mem::replace(&mut state.rules, rules);
     legacy::migrate(state, before);
 }

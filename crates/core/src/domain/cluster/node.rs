@@ -7,6 +7,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Time during which a node may retry its join. A join that is delayed by an election takes much less.
@@ -106,9 +107,9 @@ pub const MAX_TICKET_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Creates a ticket for the next node id. The id is used up even if no node joins.
 pub(in crate::domain) fn create_ticket(state: &State, create: &CreateTicket) -> Result<Vec<Event>, Refusal> {
-    check_range("ttl_ms", create.ttl_ms, 1_000, MAX_TICKET_MS)?;
+    check_range(Word::TTL_MS, create.ttl_ms, 1_000, MAX_TICKET_MS)?;
     if state.nodes.tickets.len() >= MAX_TICKETS {
-        return Err(Refusal::TooMany { what: "tickets".into(), limit: MAX_TICKETS as u64 });
+        return Err(Refusal::TooMany { what: Word::TICKETS, limit: MAX_TICKETS as u64 });
     }
     let ticket = Ticket { node: state.nodes.next, hash: create.hash, expires: state.now.plus_ms(create.ttl_ms) };
     Ok(vec![Event::TicketCreated { ticket }])
@@ -136,9 +137,9 @@ pub(in crate::domain) fn tickets_ended(state: &mut State, nodes: &[u64]) {
 /// the response was lost.
 pub(in crate::domain) fn join(state: &State, join: &JoinNode) -> Result<Vec<Event>, Refusal> {
     let node = join.node;
-    check_name("node", &join.address.name)?;
-    check_text("address", &join.address.peer, 2 * MAX_NAME_CHARS)?;
-    check_text("address", &join.address.api, 2 * MAX_NAME_CHARS)?;
+    check_name(Word::NODE, &join.address.name)?;
+    check_text(Word::ADDRESS, &join.address.peer, 2 * MAX_NAME_CHARS)?;
+    check_text(Word::ADDRESS, &join.address.api, 2 * MAX_NAME_CHARS)?;
 
     let member = state.nodes.by_id.get(&node);
     if member.is_some_and(|member| member.removed.is_some()) {

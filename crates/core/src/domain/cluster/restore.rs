@@ -10,6 +10,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, check_name};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 use crate::domain::{account, seat};
 
@@ -44,7 +45,7 @@ pub struct RestoreCluster {
 
 /// Restores the cluster. A repeated command changes nothing.
 pub(in crate::domain) fn restore(state: &State, restore: &RestoreCluster) -> Result<Vec<Event>, Refusal> {
-    check_name("cluster id", &restore.cluster_id)?;
+    check_name(Word::CLUSTER_ID, &restore.cluster_id)?;
     if state.cluster_id == restore.cluster_id {
         return Ok(vec![]);
     }

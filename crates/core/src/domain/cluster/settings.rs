@@ -7,6 +7,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, check_name, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Settings of the whole cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,15 +102,15 @@ pub(in crate::domain) fn change(state: &State, change: &ChangeSettings) -> Resul
 }
 
 fn check(settings: &Settings) -> Result<(), Refusal> {
-    if settings.zone.split('/').any(|part| check_name("zone", part).is_err()) {
-        return Err(Refusal::BadName { what: "zone".into(), name: settings.zone.clone() });
+    if settings.zone.split('/').any(|part| check_name(Word::ZONE, part).is_err()) {
+        return Err(Refusal::BadName { what: Word::ZONE, name: settings.zone.clone() });
     }
-    check_range("retention_days", u64::from(settings.retention_days), 4, u64::from(MAX_RETENTION_DAYS))?;
-    check_range("retention_bytes", settings.retention_bytes, 64 << 20, 1 << 50)?;
-    check_range("report_interval_ms", settings.report_interval_ms, 1_000, 3_600_000)?;
-    check_range("silent_after_ms", settings.silent_after_ms, 1_000, 30 * DAY_MS)?;
-    check_range("squash_threshold", u64::from(settings.squash_threshold), 1, 10_000)?;
-    check_range("lockout_failures", u64::from(settings.lockout_failures), 1, 1_000)?;
-    check_range("lockout_ms", settings.lockout_ms, 1_000, DAY_MS)?;
-    check_range("session_ms", settings.session_ms, 60_000, 30 * DAY_MS)
+    check_range(Word::RETENTION_DAYS, u64::from(settings.retention_days), 4, u64::from(MAX_RETENTION_DAYS))?;
+    check_range(Word::RETENTION_BYTES, settings.retention_bytes, 64 << 20, 1 << 50)?;
+    check_range(Word::REPORT_INTERVAL_MS, settings.report_interval_ms, 1_000, 3_600_000)?;
+    check_range(Word::SILENT_AFTER_MS, settings.silent_after_ms, 1_000, 30 * DAY_MS)?;
+    check_range(Word::SQUASH_THRESHOLD, u64::from(settings.squash_threshold), 1, 10_000)?;
+    check_range(Word::LOCKOUT_FAILURES, u64::from(settings.lockout_failures), 1, 1_000)?;
+    check_range(Word::LOCKOUT_MS, settings.lockout_ms, 1_000, DAY_MS)?;
+    check_range(Word::SESSION_MS, settings.session_ms, 60_000, 30 * DAY_MS)
 }

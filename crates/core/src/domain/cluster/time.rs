@@ -18,10 +18,10 @@ use crate::domain::license::stack::DayCounter;
 use crate::domain::license::{self, Format, License};
 use crate::domain::name::{Map, check_range};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::seat::{QueueEntry, Session, binding, cover, history, outage};
 use crate::domain::slave::REPORT_ID_MEMORY_MS;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Calendar, MAX_LATE_DAYS, Moment, NEVER, WrongDays};
 use crate::domain::usage::day;
 use crate::domain::{accounting, gate, job, source};
@@ -39,7 +39,7 @@ pub struct SetTime {
 /// closes the current day if its date is wrong.
 pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>, Refusal> {
     let SetTime { to, calendar } = *set;
-    check_range("time", to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
+    check_range(Word::TIME, to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
 
     let days_back = state.calendar.today.0.saturating_sub(calendar.today.0);
     if to >= state.now || days_back == 0 {

@@ -14,7 +14,7 @@ impl Command {
     /// Clears the fields that these rules cannot store and that would change nothing, such as the removal of something
     /// that cannot exist yet. Any other new field makes the command too new for the cluster.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a command that is left alone is refused, which is safe")]
-    pub fn adapt_to(&mut self, rules: u32) {
+    pub fn adapt_to(&mut self, rules: Rules) {
         match self {
             Command::User(UserCommand::EditUser { source: source @ Some(None), .. })
                 if !rules.binds_users_to_sources() =>

@@ -33,6 +33,7 @@ use super::usage::backlog::BacklogReport;
 use super::usage::batch::ReportBatch;
 use super::version::Conditional;
 use crate::codec::sha256::Hash;
+use crate::domain::rules::Rules;
 use crate::domain::stored::command::StoredCommand;
 
 /// The unique id of an intent. It consists of the id of the node that accepted the intent, a number that identifies
@@ -90,7 +91,7 @@ pub enum Command {
     /// Adopts a rules version, as release 0.1 did. Later rules versions are adopted with [`Command::UpgradeRules`].
     AdoptRules {
         /// The rules version.
-        rules: u32,
+        rules: Rules,
     },
     /// Trusts an issuer's public key.
     TrustKey(TrustedKey),
@@ -171,7 +172,7 @@ pub enum Command {
     /// merely refuse [`Command::AdoptRules`] and keep running, and its journal would diverge from the others.
     UpgradeRules {
         /// The rules version.
-        rules: u32,
+        rules: Rules,
     },
     /// Sets cluster time.
     SetTime(SetTime),

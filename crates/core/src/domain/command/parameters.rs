@@ -15,14 +15,15 @@ use crate::domain::name::{hex, shortened};
 use crate::domain::pool::Quota;
 use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
+use crate::domain::stored::words::Word;
 
 impl RefusedRequest {
-    fn new(object: &str, numbers: &[(&str, Option<u64>)]) -> RefusedRequest {
-        let numbers = numbers.iter().filter_map(|(name, number)| Some(((*name).into(), (*number)?)));
+    fn new(object: &str, numbers: &[(Word, Option<u64>)]) -> RefusedRequest {
+        let numbers = numbers.iter().filter_map(|(name, number)| Some((name.clone(), (*number)?)));
         RefusedRequest { object: shortened(object), numbers: numbers.collect() }
     }
 
-    pub(in crate::domain) fn of(rules: u32, command: &Command) -> RefusedRequest {
+    pub(in crate::domain) fn of(rules: Rules, command: &Command) -> RefusedRequest {
         let mut request = RefusedRequest::from_command(command);
         if !rules.records_all_parameters() && legacy::loses_numbers(command) {
             request.numbers.clear();
@@ -35,7 +36,7 @@ impl RefusedRequest {
             Command::InitCluster(init) => RefusedRequest::new(&init.name, &[]),
             Command::ChangeSettings { settings: change, schedule } => settings(change, schedule.unwrap_or_default()),
             Command::AdoptRules { rules } | Command::UpgradeRules { rules } => {
-                RefusedRequest::new("", &[("rules", Some(u64::from(*rules)))])
+                RefusedRequest::new("", &[(Word::RULES, Some(rules.number().into()))])
             }
             Command::TrustKey(key) => RefusedRequest::new(&key.label, &[]),
             Command::DistrustKey { key } => RefusedRequest::new(key, &[]),
@@ -46,21 +47,27 @@ impl RefusedRequest {
             }
             Command::AcceptExpiry { licenses, .. } => {
                 let first = licenses.first().map(|license| hex(license)).unwrap_or_default();
-                RefusedRequest::new(&first, &[("licenses", Some(licenses.len() as u64))])
+                RefusedRequest::new(&first, &[(Word::LICENSES, Some(licenses.len() as u64))])
             }
             Command::Mark => RefusedRequest::default(),
             Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
             Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
             Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
-            Command::CreatePool(create) => RefusedRequest::new(&create.pool, &[("quota_bytes", bytes(create.quota))]),
-            Command::EditPool(edit) => RefusedRequest::new(&edit.pool, &[("quota_bytes", edit.quota.and_then(bytes))]),
+            Command::CreatePool(create) => {
+                RefusedRequest::new(&create.pool, &[(Word::QUOTA_BYTES, bytes(create.quota))])
+            }
+            Command::EditPool(edit) => {
+                RefusedRequest::new(&edit.pool, &[(Word::QUOTA_BYTES, edit.quota.and_then(bytes))])
+            }
             Command::MoveSlaves(request) => {
-                RefusedRequest::new(&request.pool, &[("slaves", Some(request.slaves.len() as u64))])
+                RefusedRequest::new(&request.pool, &[(Word::SLAVES, Some(request.slaves.len() as u64))])
             }
             Command::Conditional(conditional) => RefusedRequest::from_command(&conditional.command),
             Command::DeletePool { pool } => RefusedRequest::new(pool, &[]),
-            Command::ReportUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
-            Command::ReportLateUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
+            Command::ReportUsage { reports } => RefusedRequest::new("", &[(Word::REPORTS, Some(reports.len() as u64))]),
+            Command::ReportLateUsage { reports } => {
+                RefusedRequest::new("", &[(Word::REPORTS, Some(reports.len() as u64))])
+            }
             Command::ReportNotices(_) => RefusedRequest::default(),
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
             Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
@@ -69,24 +76,24 @@ impl RefusedRequest {
             Command::Source(command) => RefusedRequest::new(command.source(), &[]),
             Command::User(command) => user(command),
             Command::Ticket(TicketCommand::Create(create)) => {
-                RefusedRequest::new("", &[("ttl_ms", Some(create.ttl_ms))])
+                RefusedRequest::new("", &[(Word::TTL_MS, Some(create.ttl_ms))])
             }
             Command::Ticket(TicketCommand::Revoke { node })
             | Command::Node(NodeCommand::Remove { node } | NodeCommand::Update { node, .. }) => {
-                RefusedRequest::new("", &[("node", Some(*node))])
+                RefusedRequest::new("", &[(Word::NODE, Some(*node))])
             }
             Command::Node(NodeCommand::Join(join)) => {
-                RefusedRequest::new(&join.address.name, &[("node", Some(join.node))])
+                RefusedRequest::new(&join.address.name, &[(Word::NODE, Some(join.node))])
             }
             Command::Seat(command) => seat(command),
             Command::Job(command) => job(command),
             Command::SetPolicy { policy, .. } => RefusedRequest::new(policy.name(), &[]),
-            Command::SetTime(set) => RefusedRequest::new("", &[("to_ms", Some(set.to.0))]),
-            Command::Backup(BackupCommand::Begin { node }) => RefusedRequest::new("", &[("node", Some(*node))]),
+            Command::SetTime(set) => RefusedRequest::new("", &[(Word::TO_MS, Some(set.to.0))]),
+            Command::Backup(BackupCommand::Begin { node }) => RefusedRequest::new("", &[(Word::NODE, Some(*node))]),
             Command::Backup(BackupCommand::End(backup)) => {
-                RefusedRequest::new("", &[("node", Some(backup.node)), ("record", Some(backup.seq))])
+                RefusedRequest::new("", &[(Word::NODE, Some(backup.node)), (Word::RECORD, Some(backup.seq))])
             }
-            Command::RestoreCluster(restore) => RefusedRequest::new(&restore.from, &[("node", Some(restore.node))]),
+            Command::RestoreCluster(restore) => RefusedRequest::new(&restore.from, &[(Word::NODE, Some(restore.node))]),
         }
     }
 }
@@ -95,16 +102,16 @@ fn settings(change: &ChangeSettings, schedule: ChangeSchedule) -> RefusedRequest
     RefusedRequest::new(
         change.zone.as_deref().unwrap_or_default(),
         &[
-            ("retention_days", change.retention_days.map(u64::from)),
-            ("retention_bytes", change.retention_bytes),
-            ("report_interval_ms", change.report_interval_ms),
-            ("silent_after_ms", change.silent_after_ms),
-            ("squash_threshold", change.squash_threshold.map(u64::from)),
-            ("lockout_failures", change.lockout_failures.map(u64::from)),
-            ("lockout_ms", change.lockout_ms),
-            ("session_ms", change.session_ms),
-            ("backup_every_ms", schedule.every_ms),
-            ("backup_keep", schedule.keep.map(u64::from)),
+            (Word::RETENTION_DAYS, change.retention_days.map(u64::from)),
+            (Word::RETENTION_BYTES, change.retention_bytes),
+            (Word::REPORT_INTERVAL_MS, change.report_interval_ms),
+            (Word::SILENT_AFTER_MS, change.silent_after_ms),
+            (Word::SQUASH_THRESHOLD, change.squash_threshold.map(u64::from)),
+            (Word::LOCKOUT_FAILURES, change.lockout_failures.map(u64::from)),
+            (Word::LOCKOUT_MS, change.lockout_ms),
+            (Word::SESSION_MS, change.session_ms),
+            (Word::BACKUP_EVERY_MS, schedule.every_ms),
+            (Word::BACKUP_KEEP, schedule.keep.map(u64::from)),
         ],
     )
 }
@@ -132,42 +139,44 @@ fn user(command: &UserCommand) -> RefusedRequest {
         | UserCommand::Oidc(OidcCommand::Attach { user: name, .. })
         | UserCommand::Oidc(OidcCommand::MovePeople { provider: name, .. })
         | UserCommand::ResetAdmin { name, .. } => RefusedRequest::new(name, &[]),
-        UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[("ttl_ms", Some(*ttl_ms))]),
-        UserCommand::RevokeToken { id } => RefusedRequest::new("", &[("token", Some(*id))]),
+        UserCommand::CreateToken { user, ttl_ms, .. } => RefusedRequest::new(user, &[(Word::TTL_MS, Some(*ttl_ms))]),
+        UserCommand::RevokeToken { id } => RefusedRequest::new("", &[(Word::TOKEN, Some(*id))]),
         UserCommand::Oidc(OidcCommand::SignIn(request)) => RefusedRequest::new(&request.identity.subject, &[]),
         UserCommand::RecordTokenUse { .. } => RefusedRequest::new("", &[]),
-        UserCommand::LockOut { user, for_ms, .. } => RefusedRequest::new(user, &[("for_ms", Some(*for_ms))]),
+        UserCommand::LockOut { user, for_ms, .. } => RefusedRequest::new(user, &[(Word::FOR_MS, Some(*for_ms))]),
     }
 }
 
 fn seat(command: &SeatCommand) -> RefusedRequest {
     match command {
         SeatCommand::Checkout { request: checkout, .. } => {
-            RefusedRequest::new(checkout.seat_type.as_deref().unwrap_or_default(), &[("workers", checkout.workers)])
+            RefusedRequest::new(checkout.seat_type.as_deref().unwrap_or_default(), &[(Word::WORKERS, checkout.workers)])
         }
         SeatCommand::Heartbeat { id }
         | SeatCommand::Claim { id, .. }
         | SeatCommand::Return { id, .. }
-        | SeatCommand::Release { id, .. } => RefusedRequest::new("", &[("session", Some(*id))]),
+        | SeatCommand::Release { id, .. } => RefusedRequest::new("", &[(Word::SESSION, Some(*id))]),
         SeatCommand::Borrow { id, for_ms } => {
-            RefusedRequest::new("", &[("session", Some(*id)), ("for_ms", Some(*for_ms))])
+            RefusedRequest::new("", &[(Word::SESSION, Some(*id)), (Word::FOR_MS, Some(*for_ms))])
         }
-        SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[("seats", Some(*seats))]),
+        SeatCommand::Reserve { seat_type, seats, .. } => RefusedRequest::new(seat_type, &[(Word::SEATS, Some(*seats))]),
         SeatCommand::Bind { seat_type, binding, .. } => {
-            RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))])
+            RefusedRequest::new(seat_type, &[(Word::SPARE, Some(binding.spare))])
         }
         SeatCommand::Unbind { seat_type } => RefusedRequest::new(seat_type, &[]),
-        SeatCommand::Limit { seat_type, tokens, .. } => RefusedRequest::new(seat_type, &[("tokens", Some(*tokens))]),
+        SeatCommand::Limit { seat_type, tokens, .. } => {
+            RefusedRequest::new(seat_type, &[(Word::TOKENS, Some(*tokens))])
+        }
         SeatCommand::CancelWaiting { user, .. } => RefusedRequest::new(user, &[]),
         SeatCommand::SetRules { seat_type, changes, .. } => RefusedRequest::new(
             seat_type,
             &[
-                ("per_user", changes.per_user.flatten().map(u64::from)),
-                ("per_address", changes.per_address.flatten().map(u64::from)),
-                ("lease_ms", changes.lease_ms),
-                ("place_ms", changes.place_ms),
-                ("borrow_seats", changes.borrow_seats),
-                ("borrow_ms", changes.borrow_ms),
+                (Word::PER_USER, changes.per_user.flatten().map(u64::from)),
+                (Word::PER_ADDRESS, changes.per_address.flatten().map(u64::from)),
+                (Word::LEASE_MS, changes.lease_ms),
+                (Word::PLACE_MS, changes.place_ms),
+                (Word::BORROW_SEATS, changes.borrow_seats),
+                (Word::BORROW_MS, changes.borrow_ms),
             ],
         ),
     }
@@ -176,11 +185,14 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
 fn job(command: &JobCommand) -> RefusedRequest {
     match command {
         JobCommand::Submit(request) => {
-            let numbers =
-                [("session", Some(request.session)), ("bytes", Some(request.bytes)), ("run_ms", Some(request.run_ms))];
+            let numbers = [
+                (Word::SESSION, Some(request.session)),
+                (Word::BYTES, Some(request.bytes)),
+                (Word::RUN_MS, Some(request.run_ms)),
+            ];
             RefusedRequest::new(&request.label, &numbers)
         }
         JobCommand::Cancel { key } => RefusedRequest::new(key, &[]),
-        JobCommand::Close { session, .. } => RefusedRequest::new("", &[("session", Some(*session))]),
+        JobCommand::Close { session, .. } => RefusedRequest::new("", &[(Word::SESSION, Some(*session))]),
     }
 }

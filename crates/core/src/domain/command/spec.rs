@@ -9,6 +9,7 @@ use crate::domain::cluster::node::{NodeCommand, TicketCommand};
 use crate::domain::gate::GateCommand;
 use crate::domain::job::JobCommand;
 use crate::domain::license::License;
+use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
@@ -30,7 +31,7 @@ pub struct Spec<'a> {
 /// Something that a command can do only since a rules version. An older node would stop if it found it in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Feature {
-    pub rules: u32,
+    pub rules: Rules,
     /// The subject of the sentence "… requires an upgrade of every node".
     pub name: &'static str,
 }
@@ -58,12 +59,12 @@ fn undated(kind: Kind, needs: Needs<'_>) -> Spec<'_> {
 }
 
 impl Spec<'_> {
-    fn since(self, rules: u32, name: &'static str) -> Self {
+    fn since(self, rules: Rules, name: &'static str) -> Self {
         self.since_if(true, rules, name)
     }
 
     /// Requires a rules version only if the command uses a field that this version introduced.
-    fn since_if(mut self, is_used: bool, rules: u32, name: &'static str) -> Self {
+    fn since_if(mut self, is_used: bool, rules: Rules, name: &'static str) -> Self {
         if is_used && self.since.is_none_or(|feature| feature.rules < rules) {
             self.since = Some(Feature { rules, name });
         }

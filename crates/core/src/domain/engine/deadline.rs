@@ -9,7 +9,6 @@ use crate::domain::command::CommandKind;
 use crate::domain::event::Event;
 use crate::domain::fair_use::repeats;
 use crate::domain::job::JobEvent;
-use crate::domain::rules::Rules;
 use crate::domain::seat::event::SeatEvent;
 use crate::domain::seat::{binding, outage};
 use crate::domain::state::State;

@@ -86,12 +86,12 @@ pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus
 }
 
 /// Returns the intent's idempotency key as its record stores it.
-pub(in crate::domain) fn recorded_key(rules: u32, intent: &Intent) -> Option<IdempotencyKey> {
+pub(in crate::domain) fn recorded_key(rules: Rules, intent: &Intent) -> Option<IdempotencyKey> {
     let key = intent.key.as_ref()?;
     Some(IdempotencyKey { key: key.key.clone(), body: recorded_hash(rules, intent, key.body) })
 }
 
-fn recorded_hash(rules: u32, intent: &Intent, mut hash: Hash) -> Hash {
+fn recorded_hash(rules: Rules, intent: &Intent, mut hash: Hash) -> Hash {
     // The journal is compressed, so zeros save nearly as much as a new record format would.
     if rules.shortens_report_hashes() && is_report(intent.command.kind()) {
         hash[REPORT_HASH_BYTES..].fill(0);

@@ -3,7 +3,6 @@
 //! The ledger decides each intent of a batch, puts the outcome into a journal record, and applies that record to the
 //! state.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
@@ -20,19 +19,16 @@ use crate::domain::account::user::{Actor, Credential};
 use crate::domain::command::{Class, Command, CommandKind, Intent, IntentId};
 use crate::domain::event::Event;
 use crate::domain::fair_use::repeats;
-use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::slave::table::PREFETCHED;
 use crate::domain::state::{NEWEST_RULES, State};
 use crate::domain::stored::checkpoint;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Moment, Stamp};
 use crate::domain::usage::report::CountedReport;
 use crate::domain::usage::{apply, batch};
 use crate::domain::{decide, evolve, fair_use, pass_time, seat};
-
-/// Maximum length of a recorded panic message. This is long enough to identify the rule that panicked.
-const MAX_PANIC_CHARS: usize = 200;
 
 /// A record that has been applied, in both decoded and stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -263,7 +259,7 @@ impl Ledger {
         let decided = catch_unwind(AssertUnwindSafe(|| check_and_decide(&self.state, stamp, intent)));
         match decided {
             Ok(decided) => decided,
-            Err(panic) => Outcome::Refused(Refusal::RuleBroken { what: panic_message(panic.as_ref()) }).into(),
+            Err(panic) => Outcome::Refused(Refusal::RuleBroken { what: Word::of_panic(panic.as_ref()) }).into(),
         }
     }
 
@@ -338,7 +334,7 @@ fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Dec
 ///
 /// # Errors
 /// Returns an error if the rules are newer than [`NEWEST_RULES`].
-pub fn known_rules(rules: u32) -> Result<(), Malformed> {
+pub fn known_rules(rules: Rules) -> Result<(), Malformed> {
     if rules <= NEWEST_RULES {
         return Ok(());
     }
@@ -369,13 +365,4 @@ fn only_slave_of(intent: &Intent) -> Option<&str> {
 
 fn system_actor() -> Actor {
     Actor { user: "system".into(), credential: Credential::System }
-}
-
-fn panic_message(panic: &(dyn Any + Send)) -> Name {
-    let text = match (panic.downcast_ref::<&str>(), panic.downcast_ref::<String>()) {
-        (Some(text), _) => text,
-        (None, Some(text)) => text.as_str(),
-        (None, None) => "a panic without words",
-    };
-    text.chars().take(MAX_PANIC_CHARS).collect::<String>().into()
 }

@@ -10,6 +10,7 @@ use super::record::Outcome;
 use crate::domain::command::{Class, Intent};
 use crate::domain::name::Name;
 use crate::domain::rules::Rules;
+use crate::domain::stored::words::Word;
 
 /// Maximum length of a reason that a person may give, in characters.
 pub const MAX_REASON_CHARS: usize = 500;
@@ -19,7 +20,7 @@ pub const MAX_REASON_CHARS: usize = 500;
 /// On a dual-stack listener, an IPv4 client has an address such as `::ffff:10.0.0.5`. Version 0.1 does not normalize
 /// this, and all nodes must count addresses alike, so it is normalized only since rules version 6.
 #[must_use]
-pub fn client_address(rules: u32, address: IpAddr) -> Name {
+pub fn client_address(rules: Rules, address: IpAddr) -> Name {
     let address = if rules.normalizes_addresses() { address.to_canonical() } else { address };
     address.to_string().into()
 }
@@ -43,7 +44,7 @@ pub struct RefusedRequest {
     /// The name of the request's object, or empty if it has none.
     pub object: Name,
     /// The numeric parameters by name. Hashes and license texts are never included.
-    pub numbers: Vec<(Name, u64)>,
+    pub numbers: Vec<(Word, u64)>,
 }
 
 /// The data of an audit record besides its events.
@@ -57,7 +58,7 @@ pub struct Details {
 impl Details {
     /// Returns the details to record for an intent, or `None` for requests that a node makes itself, for bulk records,
     /// and under older rules.
-    pub(in crate::domain) fn for_intent(rules: u32, intent: &Intent, outcome: &Outcome) -> Option<Box<Details>> {
+    pub(in crate::domain) fn for_intent(rules: Rules, intent: &Intent, outcome: &Outcome) -> Option<Box<Details>> {
         let origin = intent.origin.as_deref()?;
         if !rules.has_record_details() || intent.command.kind().class() != Class::Audit {
             return None;

@@ -216,7 +216,7 @@ impl Heads {
     /// Since rules version 6, the audit chain covers each record's hash instead of its bytes. An export can therefore
     /// replace a record with its hash and still be verified.
     #[must_use]
-    pub fn after(&self, rules: u32, class: Class, bytes: &[u8]) -> Heads {
+    pub fn after(&self, rules: Rules, class: Class, bytes: &[u8]) -> Heads {
         let mut heads = Heads { seq: self.seq + 1, ..*self };
         match class {
             Class::Audit if rules.chains_record_hashes() => heads.audit = blake3(&[&self.audit, &blake3(&[bytes])]),

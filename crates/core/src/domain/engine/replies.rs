@@ -87,6 +87,13 @@ impl IntentReplies {
     pub fn is_consistent(&self) -> bool {
         self.by_id.len() == self.by_seq.len()
     }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> &Map<u64, (Moment, IntentId)> {
+        // The ignored field is rebuilt.
+        let IntentReplies { by_seq, by_id: _ } = self;
+        by_seq
+    }
 }
 
 /// The reply to a request with an idempotency key.
@@ -126,10 +133,12 @@ impl IdempotencyKeys {
         self.by_seq.get(&reply.seq).map(|(at, ..)| (reply, *at))
     }
 
-    /// Returns all replies and their times, ordered by user and key.
+    /// Returns all replies and their times, ordered by user and key. This is what a checkpoint stores.
     pub fn iter(&self) -> impl Iterator<Item = (&(Name, Name), KeyReply, Moment)> {
-        let at = |reply: &KeyReply| self.by_seq.get(&reply.seq).map_or(Moment(0), |(at, ..)| *at);
-        self.by_name.iter().map(move |(name, reply)| (name, *reply, at(reply)))
+        // The ignored fields are rebuilt.
+        let IdempotencyKeys { by_name, by_seq, by_user: _, busy_users: _ } = self;
+        let at = |reply: &KeyReply| by_seq.get(&reply.seq).map_or(Moment(0), |(at, ..)| *at);
+        by_name.iter().map(move |(name, reply)| (name, *reply, at(reply)))
     }
 
     /// Returns the time of the oldest reply.

@@ -24,7 +24,6 @@ use super::event::Event;
 use super::limits::Limits;
 use super::name::{Map, Name, SlaveId};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::state::State;
 
 /// Maximum number of bytes of audit records that an account adds in a day by signing in and by changing its own
@@ -123,11 +122,13 @@ impl FairUse {
 
     /// Returns all counters, for a checkpoint.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
-        let accounts = self.accounts.iter().map(|(user, spent)| Entry::Account(user.clone(), *spent));
-        let repeats = self.repeats.iter().map(|(key, count)| Entry::Repeats(key.clone(), *count));
-        let hour = (self.hour > 0).then_some(Entry::Hour(self.hour));
-        let ids = self.ids.iter().map(|(key, count)| Entry::Ids(key.clone(), *count));
-        accounts.chain(repeats).chain(self.unlisted().cloned().map(Entry::Unlisted)).chain(hour).chain(ids)
+        let FairUse { accounts, repeats, unlisted, hour, ids } = self;
+
+        let accounts = accounts.iter().map(|(user, spent)| Entry::Account(user.clone(), *spent));
+        let repeats = repeats.iter().map(|(key, count)| Entry::Repeats(key.clone(), *count));
+        let hour = (*hour > 0).then_some(Entry::Hour(*hour));
+        let ids = ids.iter().map(|(key, count)| Entry::Ids(key.clone(), *count));
+        accounts.chain(repeats).chain(unlisted.values().cloned().map(Entry::Unlisted)).chain(hour).chain(ids)
     }
 
     /// Loads one of the [`FairUse::entries`].

@@ -16,7 +16,6 @@ use crate::domain::engine::record::{Outcome, RECORD_FORMAT, Record};
 use crate::domain::event::Event;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::seat::history::refused_type;
 use crate::domain::source::SourceEvent;
 use crate::domain::state::State;

@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Limit;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::name::{Map, Name, SlaveId};
-use crate::domain::rules::Rules;
 use crate::domain::slave::{ReportRefusal, ReportStatus, Slave};
 use crate::domain::state::State;
 use crate::domain::usage::backlog::result_of;

@@ -16,8 +16,10 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text};
 use crate::domain::pool::{PoolUid, Quota};
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 use crate::domain::usage::placement::pool_of;
 
@@ -112,15 +114,17 @@ impl CheckIn {
     ///
     /// # Errors
     /// Fails if a name is invalid or a limit is exceeded.
-    pub fn check(&self, rules: u32) -> Result<(), Refusal> {
-        check_new_name(rules, "host", &self.host)?;
-        check_name("agent", &self.id)?;
+    pub fn check(&self, rules: Rules) -> Result<(), Refusal> {
+        check_new_name(rules, Word::HOST, &self.host)?;
+        check_name(Word::AGENT, &self.id)?;
         for problem in self.problems.counter.iter().chain(&self.problems.gate) {
-            check_text("problem", problem, MAX_PROBLEM_CHARS)?;
+            check_text(Word::PROBLEM, problem, MAX_PROBLEM_CHARS)?;
         }
 
-        check_range("gates", self.gates.len() as u64, 0, MAX_GATES as u64)?;
-        self.gates.iter().try_for_each(|gate| check_name("pool", &gate.pool).and(check_name("slave", &gate.slave)))
+        check_range(Word::GATES, self.gates.len() as u64, 0, MAX_GATES as u64)?;
+        self.gates
+            .iter()
+            .try_for_each(|gate| check_name(Word::POOL, &gate.pool).and(check_name(Word::SLAVE, &gate.slave)))
     }
 }
 
@@ -159,6 +163,13 @@ impl Agents {
     fn of_user<'a>(&'a self, user: &'a Name, host: Name) -> impl Iterator<Item = (&'a AgentKey, &'a Agent)> {
         let first = AgentKey { user: user.clone(), host, id: Name::default() };
         self.by_key.range(first..).take_while(move |(key, _)| key.user == *user)
+    }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> &Map<AgentKey, Agent> {
+        // The ignored field is rebuilt.
+        let Agents { by_key, by_expiry: _ } = self;
+        by_key
     }
 }
 
@@ -248,7 +259,7 @@ fn make_room(state: &State, user: &Name) -> Result<Option<Event>, Refusal> {
 
     match agents().filter(|(_, agent)| agent.is_silent(state)).min_by_key(|(_, agent)| agent.last_seen) {
         Some((key, _)) => Ok(Some(forgotten(key))),
-        None => Err(Refusal::TooMany { what: "agents of this user".into(), limit: limit as u64 }),
+        None => Err(Refusal::TooMany { what: Word::AGENTS_OF_USER, limit: limit as u64 }),
     }
 }
 

@@ -88,8 +88,10 @@ impl Enforcement {
     }
 
     pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let enforced = self.by_agent.iter().map(|(key, pools)| Entry::Enforced(key.clone(), Arc::clone(pools)));
-        enforced.chain(self.recorded.iter().map(|(pool, recorded)| Entry::Recorded(*pool, *recorded)))
+        // The ignored fields are rebuilt.
+        let Enforcement { by_agent, recorded, counts: _, unrecorded: _ } = self;
+        let enforced = by_agent.iter().map(|(key, pools)| Entry::Enforced(key.clone(), Arc::clone(pools)));
+        enforced.chain(recorded.iter().map(|(pool, recorded)| Entry::Recorded(*pool, *recorded)))
     }
 
     /// Replaces what an agent enforces.

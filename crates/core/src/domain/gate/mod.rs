@@ -28,7 +28,6 @@ use super::event::Event;
 use super::name::{Map, Name, SlaveId};
 use super::pool::PoolUid;
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::slave::transient;
 use super::state::State;
 use super::time::Moment;
@@ -126,11 +125,13 @@ impl From<GateEvent> for Event {
 impl Gates {
     /// Returns everything that a checkpoint stores.
     pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let policies = self.policies.iter().map(|(pool, policy)| Entry::Policy(pool.clone(), *policy));
-        let openings = self.openings.iter().map(|(pool, until)| Entry::Opening(pool.clone(), *until));
-        let agents = self.agents.by_key().iter().map(|(key, agent)| Entry::Agent(key.clone(), agent.clone()));
-        let swept_to = (!self.swept_to.is_empty()).then(|| Entry::SweptTo(self.swept_to.clone()));
-        policies.chain(openings).chain(agents).chain(self.today.entries()).chain(swept_to)
+        let Gates { policies, openings, agents, today, swept_to } = self;
+
+        let policies = policies.iter().map(|(pool, policy)| Entry::Policy(pool.clone(), *policy));
+        let openings = openings.iter().map(|(pool, until)| Entry::Opening(pool.clone(), *until));
+        let agents = agents.stored().iter().map(|(key, agent)| Entry::Agent(key.clone(), agent.clone()));
+        let swept_to = (!swept_to.is_empty()).then(|| Entry::SweptTo(swept_to.clone()));
+        policies.chain(openings).chain(agents).chain(today.entries()).chain(swept_to)
     }
 
     pub(super) fn load(&mut self, entries: Vec<Entry>) {

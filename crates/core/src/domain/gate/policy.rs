@@ -9,6 +9,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, shortened};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// The whole budget, in basis points (hundredths of a percent).
@@ -67,8 +68,8 @@ impl GatePolicy {
     /// # Errors
     /// Fails if `close_at` is out of range, or `near_at` is not below it.
     pub fn check(self) -> Result<(), Refusal> {
-        check_range("close_at, in hundredths of a percent,", self.close_at, MIN_CLOSE_AT, MAX_CLOSE_AT)?;
-        check_range("near_at, in hundredths of a percent and below close_at,", self.near_at, 1, self.close_at - 1)
+        check_range(Word::CLOSE_AT, self.close_at, MIN_CLOSE_AT, MAX_CLOSE_AT)?;
+        check_range(Word::NEAR_AT, self.near_at, 1, self.close_at - 1)
     }
 }
 
@@ -96,7 +97,7 @@ pub(super) fn open(state: &State, pool: &Name, until: Option<Moment>) -> Result<
     }
     if let Some(until) = until {
         let hours = until.0.saturating_sub(state.now.0).div_ceil(3_600_000);
-        check_range("the hours from now to the end of the opening", hours, 1, MAX_OPENING_MS / 3_600_000)?;
+        check_range(Word::OPENING_HOURS, hours, 1, MAX_OPENING_MS / 3_600_000)?;
     }
 
     if until == open_until(state, pool) {

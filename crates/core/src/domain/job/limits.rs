@@ -10,6 +10,7 @@ use crate::domain::name::{Name, Set, check_name, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::{MAX_SEATS_PER_TERM, Session};
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Limits that a license sets for a seat type. If several licenses do, the smallest limit applies.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,9 +25,9 @@ pub struct SeatLimits {
 
 /// Validates the seat limits in a license.
 pub(in crate::domain) fn check_term(limits: &SeatLimits) -> Result<(), Refusal> {
-    check_name("seat type", &limits.seat_type)?;
-    check_range("concurrent users", limits.users.unwrap_or(1), 1, MAX_SEATS_PER_TERM)?;
-    check_range("legal holds", limits.holds.unwrap_or(0), 0, MAX_SEATS_PER_TERM)
+    check_name(Word::SEAT_TYPE, &limits.seat_type)?;
+    check_range(Word::CONCURRENT_USERS, limits.users.unwrap_or(1), 1, MAX_SEATS_PER_TERM)?;
+    check_range(Word::LEGAL_HOLDS, limits.holds.unwrap_or(0), 0, MAX_SEATS_PER_TERM)
 }
 
 /// Recomputes the limits of the seat types that a license restricts.
@@ -88,7 +89,7 @@ pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Resul
     let Some(definition) = state.seats.types.get(seat_type).filter(|seat_type| seat_type.audited) else {
         return Ok(());
     };
-    check_range("bytes of audited work", new_job.bytes, 1, u64::MAX / 2)?;
+    check_range(Word::BYTES_OF_AUDITED_WORK, new_job.bytes, 1, u64::MAX / 2)?;
     let read = audited(state, seat_type);
     let threshold = definition.audit_threshold_bytes;
     if threshold > 0 && read.saturating_add(new_job.bytes) > threshold {

@@ -24,6 +24,7 @@ use super::seat::event::{EndCause, SeatEvent};
 use super::seat::{Session, cover};
 use super::state::State;
 use super::time::Moment;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of running and queued jobs in a session. Each change to a job visits the others.
 pub const MAX_JOBS_PER_SESSION: usize = 100;
@@ -179,31 +180,28 @@ fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a Sessi
 
 fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, Refusal> {
     let session = own_session(state, actor, new_job.session)?;
-    check_name("key", &new_job.key)?;
-    check_text("label", &new_job.label, MAX_NAME_CHARS)?;
-    check_range("run_ms", new_job.run_ms, 1, MAX_RUN_MS)?;
+    check_name(Word::KEY, &new_job.key)?;
+    check_text(Word::LABEL, &new_job.label, MAX_NAME_CHARS)?;
+    check_range(Word::RUN_MS, new_job.run_ms, 1, MAX_RUN_MS)?;
 
     let jobs = &*state.jobs;
     if jobs.closing.contains_key(&session.id) {
         return Err(Refusal::SessionClosing { session: session.id });
     }
     if jobs.keys.contains_key(&new_job.key) {
-        return Err(Refusal::BadName { what: "key".into(), name: new_job.key.clone() });
+        return Err(Refusal::BadName { what: Word::KEY, name: new_job.key.clone() });
     }
 
     let open = jobs.open_of(session.id).count();
     if open >= MAX_JOBS_PER_SESSION {
-        return Err(Refusal::TooMany {
-            what: "running and waiting work of one session".into(),
-            limit: MAX_JOBS_PER_SESSION as u64,
-        });
+        return Err(Refusal::TooMany { what: Word::WORK_OF_SESSION, limit: MAX_JOBS_PER_SESSION as u64 });
     }
     let max_jobs = Limits::of(state.rules).jobs;
     if jobs.jobs.len() >= max_jobs {
-        return Err(Refusal::TooMany { what: "work".into(), limit: max_jobs as u64 });
+        return Err(Refusal::TooMany { what: Word::WORK, limit: max_jobs as u64 });
     }
     if jobs.per_user.get(&session.user).is_some_and(|own| *own >= MAX_JOBS_PER_ACCOUNT as u64) {
-        return Err(Refusal::TooMany { what: "jobs of one user".into(), limit: MAX_JOBS_PER_ACCOUNT as u64 });
+        return Err(Refusal::TooMany { what: Word::JOBS_OF_USER, limit: MAX_JOBS_PER_ACCOUNT as u64 });
     }
     limits::check(state, session, new_job)?;
 

@@ -19,8 +19,8 @@ use super::{License, LicenseId};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, hex};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Maximum number of licenses in one command.
@@ -54,9 +54,9 @@ pub(in crate::domain) fn decide(
     undo: bool,
 ) -> Result<Vec<Event>, Refusal> {
     if !state.rules.accepts_expiries() {
-        return Err(Refusal::RuleBroken { what: "this command requires rules version 15".into() });
+        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_15 });
     }
-    check_range("licenses", ids.len() as u64, 1, MAX_ACCEPTED)?;
+    check_range(Word::LICENSES, ids.len() as u64, 1, MAX_ACCEPTED)?;
 
     let grants = Grants::installed(state);
     let mut events = Vec::new();

@@ -16,6 +16,7 @@ use crate::domain::name::{Name, hex};
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::Level;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Moment, NEVER};
 
 /// Installs a license whose signature the accepting node has verified, in place of the one in force.
@@ -250,7 +251,7 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
         BuiltinGrant::ElasticTrial => {
             let kind = TRIAL_KINDS.into_iter().find(|kind| request.kind.eq_ignore_ascii_case(kind));
             let Some(kind) = kind else {
-                return Err(Refusal::BadName { what: "trial's type".into(), name: request.kind.clone() });
+                return Err(Refusal::BadName { what: Word::TRIAL_TYPE, name: request.kind.clone() });
             };
             if !request.acknowledged {
                 return Err(needs_acknowledgement(&kind.into()));

@@ -8,6 +8,7 @@ use crate::domain::license;
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_text, hex};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// A key's signature algorithm. It is always taken from here, never from a document. New variants go at the end.
@@ -52,14 +53,14 @@ pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
 
 /// Trusts a key. If the key was distrusted earlier, its licenses become valid again.
 pub(in crate::domain) fn trust(state: &State, key: &TrustedKey) -> Result<Vec<Event>, Refusal> {
-    check_text("label", &key.label, MAX_NAME_CHARS)?;
+    check_text(Word::LABEL, &key.label, MAX_NAME_CHARS)?;
     if key.public.len() > MAX_PUBLIC_KEY_BYTES || key.id != key_id(key.algorithm, &key.public) {
-        return Err(Refusal::BadName { what: "key".into(), name: key.id.clone() });
+        return Err(Refusal::BadName { what: Word::KEY, name: key.id.clone() });
     }
     match state.licensing.keys.get(&key.id) {
         Some(existing) if existing.distrusted.is_none() => return Err(Refusal::KeyExists { key: key.id.clone() }),
         None if state.licensing.keys.len() >= MAX_ISSUER_KEYS => {
-            return Err(Refusal::TooMany { what: "keys".into(), limit: MAX_ISSUER_KEYS as u64 });
+            return Err(Refusal::TooMany { what: Word::KEYS, limit: MAX_ISSUER_KEYS as u64 });
         }
         Some(_) | None => {}
     }

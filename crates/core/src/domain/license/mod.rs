@@ -45,11 +45,11 @@ use super::job::limits::SeatLimits;
 use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::state::State;
 use super::time::{Moment, NEVER};
 use super::{job, pool, seat};
 use crate::codec::sha256::Hash;
+use crate::domain::stored::words::Word;
 
 /// A license's content hash: the SHA-256 of its signed bytes, or of its name if it is built in.
 pub type LicenseId = Hash;
@@ -329,11 +329,14 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     }
     revocation::check(state, license)?;
 
-    check_range("license bytes", license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
-    check_range("terms", license.terms.len() as u64, 0, Limits::of(state.rules).terms_per_license as u64)?;
-    for (what, text) in
-        [("label", &license.label), ("owner", &license.owner), ("kind", &license.kind), ("issue", &license.issue)]
-    {
+    check_range(Word::LICENSE_BYTES, license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
+    check_range(Word::TERMS, license.terms.len() as u64, 0, Limits::of(state.rules).terms_per_license as u64)?;
+    for (what, text) in [
+        (Word::LABEL, &license.label),
+        (Word::OWNER, &license.owner),
+        (Word::KIND, &license.kind),
+        (Word::ISSUE, &license.issue),
+    ] {
         check_text(what, text, 2 * MAX_NAME_CHARS)?;
     }
 
@@ -370,7 +373,7 @@ pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec
         return Err(Refusal::LicenseExists { license: license.id });
     }
     if state.licensing.licenses.len() - leaving >= MAX_LICENSES {
-        return Err(Refusal::TooMany { what: "licenses".into(), limit: MAX_LICENSES as u64 });
+        return Err(Refusal::TooMany { what: Word::LICENSES, limit: MAX_LICENSES as u64 });
     }
 
     let mut events = vec![Event::LicenseInstalled { license: Box::new(license.clone()) }];

@@ -9,7 +9,6 @@ use quartermaster_types::duration::DAY_MS;
 
 use super::validity::end_of;
 use super::{License, MAX_LICENSES};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// A renewal may start this long before an expiry. Vendors often give both licenses the same date.

@@ -7,8 +7,8 @@ use crate::domain::event::Event;
 use crate::domain::evolve;
 use crate::domain::name::{check_range, hex};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of licenses that one command replaces. Each removal visits all licenses and pools.
 const MAX_REPLACED: u64 = 50;
@@ -43,7 +43,7 @@ pub(in crate::domain) fn decide(
     replaced: &[LicenseId],
 ) -> Result<Vec<Event>, Refusal> {
     if !state.rules.replaces_licenses() {
-        return Err(Refusal::RuleBroken { what: "replacing licenses requires rules version 9".into() });
+        return Err(Refusal::RuleBroken { what: Word::REPLACING_NEEDS_RULES_9 });
     }
     let mut replaced = find_all(state, replaced)?;
     if let Some(installed) = state.licensing.licenses.get(&license.id) {
@@ -84,7 +84,7 @@ pub(in crate::domain) fn decide(
 
 /// Returns the installed licenses with these ids, without duplicates.
 fn find_all<'a>(state: &'a State, ids: &[LicenseId]) -> Result<Vec<&'a License>, Refusal> {
-    check_range("replaced licenses", ids.len() as u64, 1, MAX_REPLACED)?;
+    check_range(Word::REPLACED_LICENSES, ids.len() as u64, 1, MAX_REPLACED)?;
 
     let mut licenses: Vec<&License> = Vec::new();
     for id in ids.iter().collect::<BTreeSet<&LicenseId>>() {

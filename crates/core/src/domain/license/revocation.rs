@@ -8,8 +8,8 @@ use super::{Format, License, LicenseId, Term, in_force};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, hex};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of revoked licenses. Revocation corrects an issuer's mistakes, so it is rare.
 const MAX_REVOKED: usize = 10_000;
@@ -36,7 +36,7 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
         match state.licensing.issues.get(&series) {
             Some(newest) if number < *newest => return Err(Refusal::LicenseSuperseded { number, newest: *newest }),
             None if state.licensing.issues.len() >= MAX_SERIES => {
-                return Err(Refusal::TooMany { what: "license series".into(), limit: MAX_SERIES as u64 });
+                return Err(Refusal::TooMany { what: Word::LICENSE_SERIES, limit: MAX_SERIES as u64 });
             }
             Some(_) | None => {}
         }
@@ -85,7 +85,7 @@ pub(in crate::domain) fn revoke(state: &State, id: &LicenseId, series: bool) -> 
         return Ok(vec![]);
     }
     if state.licensing.revoked.len() >= MAX_REVOKED {
-        return Err(Refusal::TooMany { what: "revoked licenses".into(), limit: MAX_REVOKED as u64 });
+        return Err(Refusal::TooMany { what: Word::REVOKED_LICENSES, limit: MAX_REVOKED as u64 });
     }
 
     let mut events = vec![Event::LicenseRevoked { license: *id, series: revoked_series.clone() }];

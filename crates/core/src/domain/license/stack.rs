@@ -10,7 +10,6 @@ use super::{License, LicenseStatus, Meter};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, Set};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 

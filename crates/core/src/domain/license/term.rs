@@ -9,6 +9,7 @@ use crate::domain::account::license;
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::{job, seat};
 
 /// A limit for a gauge, summed over the slaves that are not silent.
@@ -36,24 +37,24 @@ pub(in crate::domain) fn check(state: &State, license: &License, term: &mut Term
         Term::Seats(grant) => seat::types::check(state, grant),
         Term::Accounts(grant) => license::check(state, license, grant),
         Term::SeatLimits(limits) => job::limits::check_term(limits),
-        Term::Level(level) => check_name("level", &level.level),
+        Term::Level(level) => check_name(Word::LEVEL, &level.level),
         Term::Features(features) => {
-            check_range("features", features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
-            features.iter().try_for_each(|word| check_text("feature", word, 2 * MAX_NAME_CHARS))
+            check_range(Word::FEATURES, features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
+            features.iter().try_for_each(|word| check_text(Word::FEATURE, word, 2 * MAX_NAME_CHARS))
         }
         Term::Cluster(cluster) if *cluster == state.cluster_name => Ok(()),
         Term::Cluster(cluster) => {
-            check_text("cluster", cluster, 2 * MAX_NAME_CHARS)?;
+            check_text(Word::CLUSTER, cluster, 2 * MAX_NAME_CHARS)?;
             Err(Refusal::OtherCluster { license: cluster.clone(), cluster: state.cluster_name.clone() })
         }
-        Term::Issue(issue) => check_text("series", &issue.series, 2 * MAX_NAME_CHARS),
-        Term::Program(terms) => check_range("sites", terms.sites.len() as u64, 1, MAX_SITES as u64),
+        Term::Issue(issue) => check_text(Word::SERIES, &issue.series, 2 * MAX_NAME_CHARS),
+        Term::Program(terms) => check_range(Word::SITES, terms.sites.len() as u64, 1, MAX_SITES as u64),
     }
 }
 
 /// Checks a metered volume, and normalizes the names of its group and stack.
 fn check_meter(state: &State, meter: &mut Meter) -> Result<(), Refusal> {
-    check_name("stack", &meter.stack)?;
+    check_name(Word::STACK, &meter.stack)?;
     let refusal = Refusal::BadStack { stack: meter.stack.clone(), group: meter.group.clone() };
     meter.stack = meter.stack.to_ascii_lowercase().into();
     let expected_group = stack::group_of_stack(&meter.stack).unwrap_or(POOLABLE_GROUP);
@@ -64,11 +65,11 @@ fn check_meter(state: &State, meter: &mut Meter) -> Result<(), Refusal> {
         Some(_) | None => return Err(refusal),
     }
 
-    check_range("window_days", u64::from(meter.window_days), 1, u64::from(MAX_WINDOW_DAYS))?;
-    check_range("features", meter.features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
-    check_range("sourcetypes", meter.sourcetypes.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
+    check_range(Word::WINDOW_DAYS, u64::from(meter.window_days), 1, u64::from(MAX_WINDOW_DAYS))?;
+    check_range(Word::FEATURES, meter.features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
+    check_range(Word::SOURCETYPES, meter.sourcetypes.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
     for word in meter.features.iter().chain(&meter.sourcetypes) {
-        check_text("feature or sourcetype", word, 2 * MAX_NAME_CHARS)?;
+        check_text(Word::FEATURE_OR_SOURCETYPE, word, 2 * MAX_NAME_CHARS)?;
     }
 
     // The quotas of a stack must add up without an overflow.
@@ -76,5 +77,5 @@ fn check_meter(state: &State, meter: &mut Meter) -> Result<(), Refusal> {
     let sum = others
         .filter(|other| other.stack == meter.stack)
         .fold(0_u64, |sum, other| sum.saturating_add(other.quota_bytes));
-    check_range("quota_bytes", meter.quota_bytes, 0, u64::MAX - sum)
+    check_range(Word::QUOTA_BYTES, meter.quota_bytes, 0, u64::MAX - sum)
 }

@@ -6,7 +6,6 @@
 //! two licenses are not added together.
 
 use super::License;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 

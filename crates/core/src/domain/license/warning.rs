@@ -14,7 +14,6 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool;
 use crate::domain::pool::PoolUid;
-use crate::domain::rules::Rules;
 use crate::domain::slave::{Placement, Slave};
 use crate::domain::state::State;
 use crate::domain::time::Day;

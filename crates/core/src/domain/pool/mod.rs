@@ -21,11 +21,11 @@ use super::gate::policy::{self, PolicyChange};
 use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::slave::pattern::{self, Patterns};
 use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::placement;
+use crate::domain::stored::words::Word;
 
 /// A pool's number: never reused within a cluster, so that history survives a deleted name.
 pub type PoolUid = u32;
@@ -244,8 +244,8 @@ pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> 
 
 /// Creates a pool in a stack that allows custom pools.
 pub(super) fn create(state: &State, actor: &Actor, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
-    check_new_name(state.rules, "pool", &create.pool)?;
-    check_text("description", &create.description, MAX_DESCRIPTION_CHARS)?;
+    check_new_name(state.rules, Word::POOL, &create.pool)?;
+    check_text(Word::DESCRIPTION, &create.description, MAX_DESCRIPTION_CHARS)?;
 
     let stack: Name = create.stack.to_ascii_lowercase().into();
     let Some(definition) = state.licensing.stacks.get(&stack) else {
@@ -259,7 +259,7 @@ pub(super) fn create(state: &State, actor: &Actor, create: &CreatePool) -> Resul
         return Err(Refusal::PoolExists { pool: create.pool.clone() });
     }
     if state.pools.by_name.len() >= MAX_POOLS {
-        return Err(Refusal::TooMany { what: "pools".into(), limit: MAX_POOLS as u64 });
+        return Err(Refusal::TooMany { what: Word::POOLS, limit: MAX_POOLS as u64 });
     }
     check_quota(state, &stack, &create.pool, create.quota, None)?;
     let members = entered(state, &create.members)?;
@@ -289,7 +289,7 @@ pub(super) fn edit(state: &State, actor: &Actor, edit: &EditPool) -> Result<Vec<
     let pool = editable(state, &edit.pool)?;
     let quota = edit.quota.unwrap_or(pool.quota);
     let description = edit.description.clone().unwrap_or_else(|| pool.description.clone());
-    check_text("description", &description, MAX_DESCRIPTION_CHARS)?;
+    check_text(Word::DESCRIPTION, &description, MAX_DESCRIPTION_CHARS)?;
     if quota != pool.quota {
         check_quota(state, &pool.stack, &pool.name, quota, Some(pool.quota))?;
     }
@@ -338,7 +338,7 @@ fn entered(state: &State, members: &Members) -> Result<Members, Refusal> {
 /// a slave only if the slave would otherwise end up elsewhere.
 pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Event>, Refusal> {
     let target = editable(state, &request.pool)?;
-    check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
+    check_range(Word::SLAVES, request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
 
     let is_default_pool = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
     let mut old_pools = BTreeMap::<&Name, Members>::new();
@@ -361,7 +361,7 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
 
     check_size(state, &members)?;
     let remaining: usize = old_pools.values().map(|members| members.named.len()).sum();
-    check_range("slaves that stay in the pools they leave", remaining as u64, 0, MAX_NAMES_PER_MOVE as u64)?;
+    check_range(Word::REMAINING_SLAVES, remaining as u64, 0, MAX_NAMES_PER_MOVE as u64)?;
 
     let joined = (members != target.members).then_some((&target.name, members));
     let edits = old_pools.into_iter().chain(joined).map(|(name, members)| {
@@ -443,7 +443,7 @@ fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, befo
     for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
         let written = pattern::written(slave);
         // Under older rules, a name may have been entered in the stored form of a pattern, which is not valid.
-        check_name("slave", if state.rules.has_slave_patterns() { &written } else { slave })?;
+        check_name(Word::SLAVE, if state.rules.has_slave_patterns() { &written } else { slave })?;
 
         let is_in_stack = |other: &Name| state.pools.by_name.get(other).is_some_and(|other| other.stack == *stack);
         let mut listing_pools = listings(state, slave).map(|(_, other)| other);
@@ -456,11 +456,11 @@ fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, befo
 
 fn check_size(state: &State, members: &Members) -> Result<(), Refusal> {
     if members.named.len() > MAX_NAMED_SLAVES {
-        return Err(Refusal::TooMany { what: "slaves named by a pool".into(), limit: MAX_NAMED_SLAVES as u64 });
+        return Err(Refusal::TooMany { what: Word::SLAVES_NAMED_BY_POOL, limit: MAX_NAMED_SLAVES as u64 });
     }
     let is_new = |member: &&SlaveId| pattern::prefix(member).is_some() && !state.pools.by_slave.contains_key(*member);
     if state.pools.patterns.len() + members.named.iter().filter(is_new).count() > MAX_PATTERNS {
-        return Err(Refusal::TooMany { what: "slave patterns".into(), limit: MAX_PATTERNS as u64 });
+        return Err(Refusal::TooMany { what: Word::SLAVE_PATTERNS, limit: MAX_PATTERNS as u64 });
     }
     Ok(())
 }

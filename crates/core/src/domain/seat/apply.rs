@@ -19,7 +19,6 @@ use super::{QueueEntry, Session, binding, cover, evidence, history, outage, prin
 use crate::codec::sha256::Hash;
 use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Map, Name};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day, Moment};
 use crate::domain::{account, accounting, job};

@@ -23,9 +23,11 @@ use super::{MAX_SEAT_TYPES, MAX_SEATS_PER_TERM, Session, apply};
 use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name, Set, check_new_name, check_range, check_text, shortened};
 use crate::domain::refusal::Refusal;
+use crate::domain::rules::Rules;
 use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Description, MAX_TEXT_CHARS, Meter, Reading, check_count};
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Moment, NEVER};
 
 /// The unit of the meters that a seat type can be bound to.
@@ -171,6 +173,13 @@ impl Bindings {
         }
         Some((session.seat_type.clone(), host_key(&session.client), session.id))
     }
+
+    /// Returns what a checkpoint stores: the bound types, and the former ones.
+    pub(in crate::domain) fn stored(&self) -> (&Map<Name, BoundType>, &Set<Name>) {
+        // The ignored fields are rebuilt.
+        let Bindings { types, former, deadlines: _, by_host: _ } = self;
+        (types, former)
+    }
 }
 
 impl Seats {
@@ -219,16 +228,16 @@ pub(super) fn host_key(text: &str) -> Name {
 ///
 /// # Errors
 /// Returns an error if a name or the number of spare seats is invalid.
-pub fn check(rules: u32, seat_type: &str, binding: &Binding) -> Result<(), Refusal> {
-    check_new_name(rules, "seat type", seat_type)?;
-    check_new_name(rules, "source", &binding.source)?;
+pub fn check(rules: Rules, seat_type: &str, binding: &Binding) -> Result<(), Refusal> {
+    check_new_name(rules, Word::SEAT_TYPE, seat_type)?;
+    check_new_name(rules, Word::SOURCE, &binding.source)?;
 
     let feature = &binding.feature;
     if feature.is_empty() || feature.trim() != feature || feature.chars().any(char::is_control) {
-        return Err(Refusal::BadName { what: "feature".into(), name: shortened(feature) });
+        return Err(Refusal::BadName { what: Word::FEATURE, name: shortened(feature) });
     }
-    check_text("feature", feature, MAX_TEXT_CHARS)?;
-    check_range("spare", binding.spare, 0, MAX_SEATS_PER_TERM)
+    check_text(Word::FEATURE, feature, MAX_TEXT_CHARS)?;
+    check_range(Word::SPARE, binding.spare, 0, MAX_SEATS_PER_TERM)
 }
 
 /// Refuses an operation that only a license of this cluster can allow.
@@ -252,8 +261,8 @@ pub(super) fn bind(
     reservations: Option<&[Name]>,
 ) -> Result<Vec<Event>, Refusal> {
     if let Some(names) = reservations {
-        check_count("reservations of a binding", names.len(), MAX_NAMED_RESERVATIONS)?;
-        names.iter().try_for_each(|name| check_text("reservation", name, MAX_NAME_CHARS))?;
+        check_count(Word::RESERVATIONS_OF_BINDING, names.len(), MAX_NAMED_RESERVATIONS)?;
+        names.iter().try_for_each(|name| check_text(Word::RESERVATION, name, MAX_NAME_CHARS))?;
     }
     check(state.rules, seat_type, binding)?;
 
@@ -263,7 +272,7 @@ pub(super) fn bind(
             return Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() });
         }
         Some(_) => {}
-        None => check_count("seat types", seats.types.len() + 1, MAX_SEAT_TYPES)?,
+        None => check_count(Word::SEAT_TYPES, seats.types.len() + 1, MAX_SEAT_TYPES)?,
     }
 
     let mut events = vec![Event::Seat(SeatEvent::Bound { seat_type: seat_type.clone(), binding: binding.clone() })];
@@ -336,10 +345,10 @@ impl Holders {
     /// # Errors
     /// Returns an error if the interval is out of range, or if there are too many hosts or a name is invalid.
     pub fn check(&self) -> Result<(), Refusal> {
-        check_range("interval_ms", self.interval_ms, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
+        check_range(Word::INTERVAL_MS, self.interval_ms, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
         let mut hosts = self.hosts.iter().flat_map(|(_, hosts)| hosts);
-        check_count("hosts in a reading", hosts.clone().count(), MAX_HOSTS_PER_READING)?;
-        hosts.try_for_each(|(host, _)| check_text("host", host, MAX_NAME_CHARS))
+        check_count(Word::HOSTS_IN_READING, hosts.clone().count(), MAX_HOSTS_PER_READING)?;
+        hosts.try_for_each(|(host, _)| check_text(Word::HOST, host, MAX_NAME_CHARS))
     }
 }
 

@@ -23,8 +23,8 @@ use crate::domain::job;
 use crate::domain::limits::Limits;
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// A free seat: how many workers come with it, and whose reservation it uses.
@@ -36,8 +36,8 @@ pub(super) struct Allocation {
 
 /// Decides a checkout: a seat, a queue entry, or a refusal.
 pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
-    check_text("address", &request.address, MAX_NAME_CHARS)?;
-    check_text("client", &request.client, MAX_NAME_CHARS)?;
+    check_text(Word::ADDRESS, &request.address, MAX_NAME_CHARS)?;
+    check_text(Word::CLIENT, &request.client, MAX_NAME_CHARS)?;
 
     // A client that lost the response sends its request again, and must not get a second seat.
     if let Some(id) = earlier_checkout(state, intent, request) {
@@ -114,7 +114,7 @@ fn decide_for_type(
     }
     let max_waiting = Limits::of(state.rules).queue_length;
     if seats.tally(name).waiting >= max_waiting {
-        return Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: max_waiting });
+        return Err(Refusal::TooMany { what: Word::WAITING_CLIENTS, limit: max_waiting });
     }
 
     // A job that has returned its seat in order to ask again gets its earlier id back. A user's jobs are ordered by id,
@@ -207,10 +207,10 @@ fn check_hash(state: &State, hash: Option<Hash>) -> Result<(), Refusal> {
     let Some(hash) = hash else { return Ok(()) };
 
     if state.accounts.tokens.with_hash(&hash).is_some() {
-        return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
+        return Err(Refusal::BadName { what: Word::TOKEN_HASH, name: Name::default() });
     }
     if state.accounts.tokens.len() >= MAX_TOKENS {
-        return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS as u64 });
+        return Err(Refusal::TooMany { what: Word::TOKENS, limit: MAX_TOKENS as u64 });
     }
     Ok(())
 }
@@ -237,12 +237,12 @@ fn check_limits(
 ) -> Result<(), Refusal> {
     let seats = &*state.seats;
     if seats.sessions.len() + seats.queue_entries.len() >= MAX_SESSIONS {
-        return Err(Refusal::TooMany { what: "sessions".into(), limit: MAX_SESSIONS as u64 });
+        return Err(Refusal::TooMany { what: Word::SESSIONS, limit: MAX_SESSIONS as u64 });
     }
 
     let max_seats = Limits::of(state.rules).seats_per_user;
     if seats.count_of_user(user) >= max_seats {
-        return Err(Refusal::TooMany { what: "seats and places of one user".into(), limit: max_seats as u64 });
+        return Err(Refusal::TooMany { what: Word::SEATS_AND_PLACES_OF_USER, limit: max_seats as u64 });
     }
 
     let of_user = seats.per_user.get(&(user.clone(), seat_type.clone())).copied().unwrap_or(0);
@@ -271,7 +271,7 @@ fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     let has_workers = seat_type.workers > 0;
     let min_workers = u64::from(has_workers);
     if let Some(requested) = request.workers {
-        check_range("workers", requested, min_workers, MAX_SEATS_PER_TERM)?;
+        check_range(Word::WORKERS, requested, min_workers, MAX_SEATS_PER_TERM)?;
     }
 
     if has_workers && !seat_type.can_choose_workers {
@@ -291,7 +291,7 @@ fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
 /// from the renewed license.
 fn need_of_expired(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     let requested = request.workers.unwrap_or(0);
-    check_range("workers", requested, 0, MAX_SEATS_PER_TERM)?;
+    check_range(Word::WORKERS, requested, 0, MAX_SEATS_PER_TERM)?;
 
     let needs_all = seat_type.can_choose_workers && request.overflow_policy == OverflowPolicy::Refuse;
     Ok(Need { least: if needs_all { requested } else { 0 }, most: requested })
@@ -301,7 +301,7 @@ fn need_of_expired(seat_type: &SeatType, request: &Checkout) -> Result<Need, Ref
 /// them from its server.
 fn need_of_bound(request: &Checkout) -> Result<Need, Refusal> {
     let workers = request.workers.unwrap_or(1);
-    check_range("workers", workers, 1, MAX_SEATS_PER_TERM)?;
+    check_range(Word::WORKERS, workers, 1, MAX_SEATS_PER_TERM)?;
     Ok(Need { least: workers, most: workers })
 }
 

@@ -26,7 +26,6 @@ use super::state::Seats;
 use super::weight::Weight;
 use super::{Session, apply, legacy};
 use crate::domain::name::{Map, Name, Set};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
@@ -174,11 +173,13 @@ pub enum Entry {
 
 impl Evidence {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let types = self.types.iter().map(|(name, evidence)| Entry::Type(name.clone(), evidence.clone()));
-        let sessions = self.sessions.iter().map(|(id, evidence)| Entry::Session(*id, evidence.clone()));
-        let places = self.places.iter().map(|(place, at)| Entry::Place(place.clone(), *at));
-        let requeues = self.requeues.iter().map(|(id, count)| Entry::Requeues(*id, *count));
-        let short_leases = self.short_leases.iter().map(|id| Entry::ShortLease(*id));
+        let Evidence { types, sessions, places, requeues, short_leases } = self;
+
+        let types = types.iter().map(|(name, evidence)| Entry::Type(name.clone(), evidence.clone()));
+        let sessions = sessions.iter().map(|(id, evidence)| Entry::Session(*id, evidence.clone()));
+        let places = places.iter().map(|(place, at)| Entry::Place(place.clone(), *at));
+        let requeues = requeues.iter().map(|(id, count)| Entry::Requeues(*id, *count));
+        let short_leases = short_leases.iter().map(|id| Entry::ShortLease(*id));
         types.chain(sessions).chain(places).chain(requeues).chain(short_leases)
     }
 

@@ -22,7 +22,6 @@ use crate::domain::command::CommandKind;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day};
 

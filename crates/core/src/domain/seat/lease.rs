@@ -11,8 +11,8 @@ use crate::domain::event::Event;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::license::{SeatGrant, program};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Moment, Stamp};
 
 /// The session or queue entry of an id. An overdue one counts as ended, even before its end is recorded.
@@ -116,7 +116,7 @@ pub(super) fn claim(state: &State, actor: &Actor, id: u64, hash: Hash) -> Result
     let old_token = session.token.and_then(|token| state.accounts.tokens.get(token));
     let is_unchanged = old_token.is_some_and(|token| token.hash == hash);
     if !is_unchanged && state.accounts.tokens.with_hash(&hash).is_some() {
-        return Err(Refusal::BadName { what: "token hash".into(), name: "".into() });
+        return Err(Refusal::BadName { what: Word::TOKEN_HASH, name: "".into() });
     }
 
     let until = if session.borrowed { session.ends } else { lease_end(state, session) };
@@ -165,7 +165,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     if !session.borrowed && borrowed >= rules.borrow_seats {
         return Err(Refusal::BorrowBeyondLimit { seat_type: seat_type.clone(), borrowed, limit: rules.borrow_seats });
     }
-    crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
+    crate::domain::name::check_range(Word::FOR_MS, for_ms, 1_000, rules.borrow_ms)?;
 
     let wanted = stamp.at.plus_ms(for_ms);
     let earliest_end = cover::stays_borrowed_until(state, id).unwrap_or_default();

@@ -9,30 +9,31 @@ use crate::domain::license::validity::end_of;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Refuses a command that has reached the log although these rules do not have it.
-pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), Refusal> {
+pub(super) fn check_supported(rules: Rules, command: &SeatCommand) -> Result<(), Refusal> {
     let uses_evidence = matches!(
         command,
         SeatCommand::Return { ending: Some(_), .. } | SeatCommand::Bind { reservations: Some(_), .. }
     );
     if uses_evidence && !rules.needs_seat_evidence() {
-        return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_9 });
     }
 
     if matches!(command, SeatCommand::Bind { .. } | SeatCommand::Unbind { .. }) && !rules.has_seat_bindings() {
-        return Err(Refusal::RuleBroken { what: "seat bindings require rules version 8".into() });
+        return Err(Refusal::RuleBroken { what: Word::BINDINGS_NEED_RULES_8 });
     }
 
     if matches!(command, SeatCommand::Return { ending: Some(Ending::Unused), .. })
         && !rules.keeps_places_of_unused_seats()
     {
-        return Err(Refusal::RuleBroken { what: "returning an unused seat requires rules version 11".into() });
+        return Err(Refusal::RuleBroken { what: Word::UNUSED_SEAT_NEEDS_RULES_11 });
     }
 
     if matches!(command, SeatCommand::Checkout { short_lease: true, .. }) && !rules.has_short_leases() {
-        return Err(Refusal::RuleBroken { what: "short leases require rules version 10".into() });
+        return Err(Refusal::RuleBroken { what: Word::SHORT_LEASES_NEED_RULES_10 });
     }
 
     let shares_queue = matches!(
@@ -40,13 +41,13 @@ pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), R
         SeatCommand::SetRules { order: Some(_), .. } | SeatCommand::Limit { .. } | SeatCommand::CancelWaiting { .. }
     );
     if shares_queue && !rules.has_shared_queues() {
-        return Err(Refusal::RuleBroken { what: "this command requires rules version 11".into() });
+        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_11 });
     }
     Ok(())
 }
 
 /// Returns true if a job's success counts as evidence that it had its seats, as under rules version 9.
-pub(super) fn trusts_exit_codes(rules: u32) -> bool {
+pub(super) fn trusts_exit_codes(rules: Rules) -> bool {
     !rules.frees_only_listed_and_returned_seats()
 }
 

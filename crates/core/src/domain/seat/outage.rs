@@ -21,7 +21,6 @@ use super::rules::SHORT_LEASE_MS;
 use crate::domain::account::user::Token;
 use crate::domain::account::{self};
 use crate::domain::name::Set;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use super::event::SeatEvent;
 use crate::domain::name::Name;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
 /// Returns how many proofs of a type are valid although their seats have ended.

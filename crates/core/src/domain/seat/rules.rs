@@ -10,6 +10,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_name, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Default for how long a session lives without a heartbeat, in milliseconds.
 pub const DEFAULT_LEASE_MS: u64 = 15 * 60_000;
@@ -209,16 +210,16 @@ pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
     let listed = rules.allow.iter().flatten().chain(&rules.deny).chain(rules.priorities.keys());
     let mut count = 0;
     for principal in listed {
-        check_name("user or group", principal.name())?;
+        check_name(Word::USER_OR_GROUP, principal.name())?;
         count += 1;
     }
 
-    check_range("names in the lists", count, 0, MAX_LISTED_PRINCIPALS as u64)?;
-    check_range("lease_ms", rules.lease_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
-    check_range("place_ms", rules.place_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
-    check_range("borrow_ms", rules.borrow_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
+    check_range(Word::NAMES_IN_LISTS, count, 0, MAX_LISTED_PRINCIPALS as u64)?;
+    check_range(Word::LEASE_MS, rules.lease_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
+    check_range(Word::PLACE_MS, rules.place_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
+    check_range(Word::BORROW_MS, rules.borrow_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
     for limit in [rules.per_user, rules.per_address].into_iter().flatten() {
-        check_range("seats of one user or address", u64::from(limit), 1, u64::from(u32::MAX))?;
+        check_range(Word::SEATS_OF_USER_OR_ADDRESS, u64::from(limit), 1, u64::from(u32::MAX))?;
     }
     Ok(())
 }
@@ -236,7 +237,7 @@ pub(super) fn reserve(
     seats: u64,
 ) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
-    check_name("user or group", principal.name())?;
+    check_name(Word::USER_OR_GROUP, principal.name())?;
 
     let definition = &state.seats.types[seat_type];
     let existing = state.seats.reservations.get(&(seat_type.clone(), principal.clone()));
@@ -261,7 +262,7 @@ pub(super) fn reserve(
     }
 
     if before == 0 && state.seats.reservations_of(seat_type).count() >= MAX_RESERVATIONS {
-        return Err(Refusal::TooMany { what: "reservations of one type".into(), limit: MAX_RESERVATIONS as u64 });
+        return Err(Refusal::TooMany { what: Word::RESERVATIONS_OF_TYPE, limit: MAX_RESERVATIONS as u64 });
     }
 
     let event = SeatEvent::Reserved { seat_type: seat_type.clone(), principal: principal.clone(), seats };

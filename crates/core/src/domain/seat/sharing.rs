@@ -10,6 +10,7 @@ use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_name, check_range, shortened};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Maximum number of a type's limits for users.
@@ -141,11 +142,13 @@ impl Sharing {
     }
 
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let orders = self.orders.iter().map(|(name, order)| Entry::Order(name.clone(), *order));
-        let limits = self.limits.iter().map(|(key, limit)| Entry::Limit(key.clone(), *limit));
-        let turns = self.turns.iter().map(|(key, turn)| Entry::Turn(key.clone(), *turn));
-        let last_turn = (self.last_turn > 0).then_some(Entry::LastTurn(self.last_turn));
-        let dismissals = self.dismissals.iter().map(|(key, dismissal)| Entry::Dismissal(key.clone(), *dismissal));
+        let Sharing { orders, limits, turns, last_turn, dismissals } = self;
+
+        let orders = orders.iter().map(|(name, order)| Entry::Order(name.clone(), *order));
+        let limits = limits.iter().map(|(key, limit)| Entry::Limit(key.clone(), *limit));
+        let turns = turns.iter().map(|(key, turn)| Entry::Turn(key.clone(), *turn));
+        let last_turn = (*last_turn > 0).then_some(Entry::LastTurn(*last_turn));
+        let dismissals = dismissals.iter().map(|(key, dismissal)| Entry::Dismissal(key.clone(), *dismissal));
         orders.chain(limits).chain(turns).chain(last_turn).chain(dismissals)
     }
 
@@ -168,8 +171,8 @@ pub(super) fn limit(
     tokens: u64,
 ) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
-    check_name("user or group", principal.name())?;
-    check_range("tokens", tokens, 0, MAX_SEATS_PER_TERM)?;
+    check_name(Word::USER_OR_GROUP, principal.name())?;
+    check_range(Word::TOKENS, tokens, 0, MAX_SEATS_PER_TERM)?;
 
     let sharing = &state.seats.sharing;
     let before = sharing.limit_of(seat_type, principal).unwrap_or(0);
@@ -180,13 +183,13 @@ pub(super) fn limit(
     if before == 0 {
         let is_group = |principal: &Principal| matches!(principal, Principal::Group(_));
         let (what, max_limits) = if is_group(principal) {
-            ("limits for groups of one type", MAX_GROUP_LIMITS)
+            (Word::LIMITS_FOR_GROUPS_OF_TYPE, MAX_GROUP_LIMITS)
         } else {
-            ("limits for users of one type", MAX_USER_LIMITS)
+            (Word::LIMITS_FOR_USERS_OF_TYPE, MAX_USER_LIMITS)
         };
         let same_kind = sharing.limits_of(seat_type).filter(|(other, _)| is_group(other) == is_group(principal));
         if same_kind.count() >= max_limits {
-            return Err(Refusal::TooMany { what: what.into(), limit: max_limits as u64 });
+            return Err(Refusal::TooMany { what, limit: max_limits as u64 });
         }
     }
     Ok(vec![Event::Seat(SeatEvent::LimitSet { seat_type: seat_type.clone(), principal: principal.clone(), tokens })])

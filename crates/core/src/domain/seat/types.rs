@@ -12,6 +12,7 @@ use crate::domain::license::{License, LicenseStatus, SeatGrant};
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// A type of seat.
@@ -54,15 +55,15 @@ impl SeatType {
 
 /// Checks a license's grant of seats.
 pub(in crate::domain) fn check(state: &State, grant: &SeatGrant) -> Result<(), Refusal> {
-    check_name("seat type", &grant.seat_type)?;
-    check_text("description", &grant.description, 2 * MAX_NAME_CHARS)?;
-    check_range("seats", grant.count, 1, MAX_SEATS_PER_TERM)?;
-    check_range("workers", grant.workers, 0, MAX_SEATS_PER_TERM)?;
+    check_name(Word::SEAT_TYPE, &grant.seat_type)?;
+    check_text(Word::DESCRIPTION, &grant.description, 2 * MAX_NAME_CHARS)?;
+    check_range(Word::SEATS, grant.count, 1, MAX_SEATS_PER_TERM)?;
+    check_range(Word::WORKERS, grant.workers, 0, MAX_SEATS_PER_TERM)?;
     binding::check_not_bound(state, &grant.seat_type)?;
 
     let types = &state.seats.types;
     if !types.contains_key(&grant.seat_type) && types.len() >= MAX_SEAT_TYPES {
-        return Err(Refusal::TooMany { what: "seat types".into(), limit: MAX_SEAT_TYPES as u64 });
+        return Err(Refusal::TooMany { what: Word::SEAT_TYPES, limit: MAX_SEAT_TYPES as u64 });
     }
     Ok(())
 }

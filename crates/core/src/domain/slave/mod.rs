@@ -32,6 +32,7 @@ use super::pool::PoolUid;
 use super::refusal::Refusal;
 use super::state::State;
 use super::time::{Day, Moment};
+use crate::domain::stored::words::Word;
 
 /// Maximum number of reports in one intent (write request), so that applying it takes well under 20 ms.
 pub const MAX_REPORTS_PER_INTENT: usize = 2_500;
@@ -233,7 +234,7 @@ pub struct EditSlave {
 pub(super) fn edit(state: &State, edit: &EditSlave) -> Result<Vec<Event>, Refusal> {
     let slave = find_slave(state, &edit.slave)?;
     let Some(label) = edit.label.clone().filter(|label| *label != slave.label) else { return Ok(vec![]) };
-    check_text("label", &label, MAX_NAME_CHARS)?;
+    check_text(Word::LABEL, &label, MAX_NAME_CHARS)?;
     Ok(vec![Event::SlaveEdited { slave: slave.id.clone(), label }])
 }
 

@@ -10,8 +10,8 @@ use std::ops::Bound;
 use super::spelling::known_as;
 use crate::domain::name::{Map, Name, Set, SlaveId, check_name};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// The first character of a stored pattern.
 const MARK: char = '/';
@@ -25,7 +25,7 @@ pub(in crate::domain) fn entered(state: &State, name: &str) -> Result<SlaveId, R
     if !state.rules.has_slave_patterns() {
         return Ok(id);
     }
-    check_name("slave", &id)?;
+    check_name(Word::SLAVE, &id)?;
     Ok(id.strip_suffix('*').map_or_else(|| id.clone(), |prefix| format!("{MARK}{prefix}").into()))
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::Report;
 use crate::domain::name::{SlaveId, is_name};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::usage::batch::ReportBatch;
 use crate::domain::usage::report::CountedReport;

@@ -299,6 +299,13 @@ impl Slaves {
         let bounds = (from.map(LookupKey::new), to.map(LookupKey::new));
         self.index.range::<_, LookupKey<'_>>(bounds).map(|(_, number)| self.at(*number))
     }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> impl Iterator<Item = &Arc<Slave>> {
+        // All fields are rebuilt from the slaves.
+        let Slaves { index: _, slots: _, free_slots: _, lookup_cache: _ } = self;
+        self.values()
+    }
 }
 
 impl PartialEq for Slaves {

@@ -14,7 +14,6 @@ use std::ops::Bound;
 use super::Slave;
 use crate::domain::gate::agent::silent_hosts;
 use crate::domain::name::SlaveId;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 

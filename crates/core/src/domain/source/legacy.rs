@@ -9,15 +9,16 @@ use super::Source;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Maximum number of removed meters whose history is kept, before rules version 9.
 const MAX_FORMER_METERS: usize = 20;
 
 /// Refuses a survey or an amendment that has reached the log although these rules do not have them.
-pub(super) fn check_has_surveys(rules: u32) -> Result<(), Refusal> {
+pub(super) fn check_has_surveys(rules: Rules) -> Result<(), Refusal> {
     if !rules.has_surveys() {
-        return Err(Refusal::RuleBroken { what: "this command requires rules version 9".into() });
+        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_9 });
     }
     Ok(())
 }

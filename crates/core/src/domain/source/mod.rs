@@ -35,6 +35,7 @@ use super::seat::binding::{self, Holders};
 use super::state::State;
 use super::time::{Day, Moment};
 use crate::domain::stored::source::StoredSourceCommand;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of sources.
 pub const MAX_SOURCES: usize = 2_000;
@@ -263,12 +264,12 @@ fn admit(state: &State, actor: &Actor, source: &Name) -> Result<usize, Refusal> 
     if own_source(state, &actor.user).is_some_and(|own| own != source) {
         return Err(Refusal::NotAllowed { needs: Right::ReportUsage });
     }
-    check_new_name(state.rules, "source", source)?;
+    check_new_name(state.rules, Word::SOURCE, source)?;
 
     let limits = Limits::of(state.rules);
     let factor = if is_scoped(state, &actor.user) { limits.scoped_source_factor } else { 1 };
     if !state.sources.contains_key(source) {
-        check_count("sources", state.sources.len() + 1, factor * MAX_SOURCES)?;
+        check_count(Word::SOURCES, state.sources.len() + 1, factor * MAX_SOURCES)?;
     }
     Ok(factor * limits.source_items)
 }
@@ -295,38 +296,39 @@ fn amend(state: &State, source: Name, description: &Arc<Description>, max_items:
     Ok(vec![Event::Source(event)])
 }
 
-pub(super) fn check_count(what: &str, count: usize, limit: usize) -> Result<(), Refusal> {
-    if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what: what.into(), limit: limit as u64 }) }
+pub(super) fn check_count(what: Word, count: usize, limit: usize) -> Result<(), Refusal> {
+    if count <= limit { Ok(()) } else { Err(Refusal::TooMany { what, limit: limit as u64 }) }
 }
 
 fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
-    check_name("kind", &reading.kind)?;
-    check_text("problem", &reading.problem, MAX_NAME_CHARS)?;
-    check_count("meters", reading.values.len(), Limits::of(state.rules).meters_per_source)?;
-    reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
+    check_name(Word::KIND, &reading.kind)?;
+    check_text(Word::PROBLEM, &reading.problem, MAX_NAME_CHARS)?;
+    check_count(Word::METERS, reading.values.len(), Limits::of(state.rules).meters_per_source)?;
+    reading.values.iter().try_for_each(|(meter, _)| check_text(Word::METER, meter, MAX_TEXT_CHARS))?;
     let days_apart = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
-    check_range("days between the source's date and the cluster's", days_apart.into(), 0, MAX_ZONE_DAYS.into())
+    check_range(Word::DAYS_APART, days_apart.into(), 0, MAX_ZONE_DAYS.into())
 }
 
 fn check_description(state: &State, name: &Name, description: &Description, max_items: usize) -> Result<(), Refusal> {
     let Description { licenses, meters } = description;
     let limits = Limits::of(state.rules);
-    check_count("meters", meters.len(), limits.meters_per_source)?;
-    check_count("licenses", licenses.len(), limits.licenses_per_source)?;
+    check_count(Word::METERS, meters.len(), limits.meters_per_source)?;
+    check_count(Word::LICENSES, licenses.len(), limits.licenses_per_source)?;
     check_total_items(state, name, description, max_items)?;
 
     // Readings and amendments refer to meters and licenses by name, so each name must be unique.
     let mut seen = BTreeSet::new();
-    let names = meters.iter().map(|one| ("meter", &one.name)).chain(licenses.iter().map(|one| ("license", &one.id)));
+    let names =
+        meters.iter().map(|one| (Word::METER, &one.name)).chain(licenses.iter().map(|one| (Word::LICENSE, &one.id)));
     for (what, name) in names {
-        if name.is_empty() || !seen.insert((what, name)) {
-            return Err(Refusal::BadName { what: what.into(), name: shortened(name) });
+        if name.is_empty() || !seen.insert((what.clone(), name)) {
+            return Err(Refusal::BadName { what, name: shortened(name) });
         }
     }
 
     let texts = licenses.iter().flat_map(|one| [&one.id, &one.label, &one.kind, &one.meter, &one.unit]);
     let mut texts = texts.chain(meters.iter().flat_map(|one| [&one.name, &one.unit]));
-    texts.try_for_each(|text| check_text("text of a source", text, MAX_TEXT_CHARS))
+    texts.try_for_each(|text| check_text(Word::TEXT_OF_SOURCE, text, MAX_TEXT_CHARS))
 }
 
 /// Checks that all sources together stay within `max_items` if the source `name` gets this description.
@@ -353,7 +355,7 @@ fn check_total_items(state: &State, name: &Name, description: &Description, max_
     }
 
     let others: usize = state.sources.iter().filter(|(other, _)| *other != name).map(|(_, other)| size_of(other)).sum();
-    check_count("meters and licenses of sources", others + own, max_items)
+    check_count(Word::METERS_AND_LICENSES_OF_SOURCES, others + own, max_items)
 }
 
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
@@ -385,7 +387,7 @@ impl Series {
 }
 
 impl Source {
-    fn described(&mut self, description: Arc<Description>, rules: u32, now: Moment) {
+    fn described(&mut self, description: Arc<Description>, rules: Rules, now: Moment) {
         self.description = description;
         if rules.has_surveys() {
             self.series.retain(|_, series| series.is_kept(now));

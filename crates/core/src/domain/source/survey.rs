@@ -15,6 +15,7 @@ use crate::domain::refusal::Refusal;
 use crate::domain::seat::assessment;
 use crate::domain::seat::binding::{MAX_INTERVAL_MS, MIN_INTERVAL_MS};
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Maximum number of holders in one reading.
@@ -106,10 +107,10 @@ impl Survey {
     /// # Errors
     /// Returns an error if the interval is out of range, or if there are too many holders or a text is invalid.
     pub fn check(&self) -> Result<(), Refusal> {
-        check_range("interval_ms", self.interval_ms, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
-        check_count("holders in a reading", self.holders.len(), MAX_HOLDERS_PER_SOURCE)?;
+        check_range(Word::INTERVAL_MS, self.interval_ms, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
+        check_count(Word::HOLDERS_IN_READING, self.holders.len(), MAX_HOLDERS_PER_SOURCE)?;
         let mut texts = self.holders.keys().flat_map(|(_, holder)| [&holder.name, &holder.user, &holder.since]);
-        texts.try_for_each(|text| check_text("host", text, MAX_NAME_CHARS))
+        texts.try_for_each(|text| check_text(Word::HOST, text, MAX_NAME_CHARS))
     }
 
     /// Returns true if the source has a reading that began later, as happens when one of two agents is slow.

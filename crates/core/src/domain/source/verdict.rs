@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{MAX_TEXT_CHARS, check_count};
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_text, shortened};
 use crate::domain::refusal::Refusal;
+use crate::domain::stored::words::Word;
 
 /// Maximum length of each list in a verdict.
 pub const MAX_VERDICT_ITEMS: usize = 20;
@@ -45,16 +46,16 @@ pub struct Message {
 
 impl Verdict {
     pub(in crate::domain) fn check(&self) -> Result<(), Refusal> {
-        check_count("warning counts of a source", self.warnings.len(), MAX_VERDICT_ITEMS)?;
-        check_count("messages of a source", self.messages.len(), MAX_VERDICT_ITEMS)?;
-        check_count("estimated meters of a source", self.estimated.len(), MAX_VERDICT_ITEMS)?;
+        check_count(Word::WARNING_COUNTS_OF_SOURCE, self.warnings.len(), MAX_VERDICT_ITEMS)?;
+        check_count(Word::MESSAGES_OF_SOURCE, self.messages.len(), MAX_VERDICT_ITEMS)?;
+        check_count(Word::ESTIMATED_METERS_OF_SOURCE, self.estimated.len(), MAX_VERDICT_ITEMS)?;
 
         check_meter_names(self.warnings.iter().map(|warnings| &warnings.meter))?;
         check_meter_names(self.estimated.iter())?;
 
         for message in &self.messages {
-            check_text("severity", &message.severity, MAX_NAME_CHARS)?;
-            check_text("message", &message.text, MAX_TEXT_CHARS)?;
+            check_text(Word::SEVERITY, &message.severity, MAX_NAME_CHARS)?;
+            check_text(Word::MESSAGE, &message.text, MAX_TEXT_CHARS)?;
         }
         Ok(())
     }
@@ -64,9 +65,9 @@ impl Verdict {
 fn check_meter_names<'a>(names: impl Iterator<Item = &'a Name>) -> Result<(), Refusal> {
     let mut seen = BTreeSet::new();
     for name in names {
-        check_text("meter", name, MAX_TEXT_CHARS)?;
+        check_text(Word::METER, name, MAX_TEXT_CHARS)?;
         if name.is_empty() || !seen.insert(name) {
-            return Err(Refusal::BadName { what: "meter".into(), name: shortened(name) });
+            return Err(Refusal::BadName { what: Word::METER, name: shortened(name) });
         }
     }
     Ok(())

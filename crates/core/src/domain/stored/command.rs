@@ -26,6 +26,7 @@ use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::{BuiltinGrant, License, LicenseId};
 use crate::domain::name::Name;
 use crate::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
+use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::slave::EditSlave;
 use crate::domain::source::SourceCommand;
@@ -39,7 +40,7 @@ use crate::domain::version::Conditional;
 pub(in crate::domain) enum StoredCommand {
     InitCluster(InitCluster),
     ChangeSettings(ChangeSettings),
-    AdoptRules { rules: u32 },
+    AdoptRules { rules: Rules },
     TrustKey(TrustedKey),
     DistrustKey { key: Name },
     InstallLicense(Box<License>),
@@ -62,7 +63,7 @@ pub(in crate::domain) enum StoredCommand {
     ReplaceLicense(ReplaceLicense),
     StartGrant(StartGrant),
     RevokeLicense { license: LicenseId, series: bool },
-    UpgradeRules { rules: u32 },
+    UpgradeRules { rules: Rules },
     SetTime(SetTime),
     ChangeSchedule { settings: ChangeSettings, schedule: ChangeSchedule },
     Backup(BackupCommand),

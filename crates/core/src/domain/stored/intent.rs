@@ -29,14 +29,14 @@ const ORIGIN_FORMAT: u8 = 4;
 impl Intent {
     /// Encodes the intent for the given rules version, so that the accepting node can send it to the leader.
     #[must_use]
-    pub fn encode(&self, rules: u32) -> Bytes {
+    pub fn encode(&self, rules: Rules) -> Bytes {
         Intent::encode_parts(rules, self.id, &self.actor, self.key.as_ref(), &self.command, self.origin.as_deref())
     }
 
     /// Like [`Intent::encode`], but from borrowed parts.
     #[must_use]
     pub fn encode_parts(
-        rules: u32,
+        rules: Rules,
         id: IntentId,
         actor: &Actor,
         key: Option<&IdempotencyKey>,

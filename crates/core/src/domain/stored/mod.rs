@@ -48,3 +48,4 @@ mod intent;
 pub(super) mod oidc;
 pub(super) mod seat;
 pub(super) mod source;
+pub mod words;

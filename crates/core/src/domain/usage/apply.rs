@@ -12,7 +12,6 @@ use crate::domain::accounting::forgotten;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
-use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::is_uuid;
 use crate::domain::slave::{Epochs, PoolBytes, REPORT_ID_MEMORY_MS, Range, ReportStatus, Slave};
 use crate::domain::state::State;

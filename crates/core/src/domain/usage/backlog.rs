@@ -19,10 +19,10 @@ use crate::domain::event::{Event, ReportCounted};
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::{canonical, known_as};
 use crate::domain::slave::{MAX_REPORTS_PER_INTENT, Report, ReportRefusal, ReportStatus};
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::domain::time::{Day, Moment};
 
 /// Maximum time by which a reporter's clock is assumed to be ahead of cluster time.
@@ -66,10 +66,10 @@ pub struct LateUsageReported {
 /// numbers) and epochs (series of sequence numbers), if the slave now has too many.
 pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogReport]) -> Result<Vec<Event>, Refusal> {
     if !state.rules.has_late_usage() {
-        return Err(Refusal::RuleBroken { what: "this command requires rules version 10".into() });
+        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_10 });
     }
     if backlog.len() > MAX_REPORTS_PER_INTENT {
-        return Err(Refusal::TooMany { what: "reports".into(), limit: MAX_REPORTS_PER_INTENT as u64 });
+        return Err(Refusal::TooMany { what: Word::REPORTS, limit: MAX_REPORTS_PER_INTENT as u64 });
     }
 
     let backlog = normalized(state, backlog);

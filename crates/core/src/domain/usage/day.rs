@@ -17,7 +17,6 @@ use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use crate::domain::license::{MAX_WINDOW_DAYS, stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::{self, PoolUid};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day};
 

@@ -12,7 +12,6 @@ use crate::domain::event::DayUse;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool::{self, Pool, PoolHistory, PoolUid, Quota};
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Calendar, Day};
 

@@ -11,7 +11,6 @@ use super::is_silent;
 use super::report::CountedReport;
 use crate::codec::dictionary::CodedText;
 use crate::domain::name::Name;
-use crate::domain::rules::Rules;
 use crate::domain::slave::{Level, Slave};
 use crate::domain::state::State;
 

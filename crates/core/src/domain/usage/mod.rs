@@ -46,7 +46,6 @@ use super::limits::Limits;
 use super::name::{Name, Set, SlaveId};
 use super::pool::{Pool, PoolUid};
 use super::refusal::Refusal;
-use super::rules::Rules;
 use super::slave::pending::{PendingCount, PendingCounts, PendingEpochs};
 use super::slave::spelling::respelled;
 use super::slave::table::{PREFETCHED, SlaveLookup};
@@ -57,6 +56,7 @@ use super::slave::{
 use super::state::State;
 use super::time::{Day, Moment};
 use crate::codec::sha256::sha256;
+use crate::domain::stored::words::Word;
 
 /// Counts the reports of one intent. The state is not updated until all of them have been processed, so this struct
 /// tracks what has been counted so far.
@@ -111,7 +111,7 @@ pub(super) fn count_reports<'a>(
     reports: &'a ReportBatch,
 ) -> Result<Decision<'a>, Refusal> {
     if reports.len() > MAX_REPORTS_PER_INTENT {
-        return Err(Refusal::TooMany { what: "reports".into(), limit: MAX_REPORTS_PER_INTENT as u64 });
+        return Err(Refusal::TooMany { what: Word::REPORTS, limit: MAX_REPORTS_PER_INTENT as u64 });
     }
 
     let mut counted = reports.reports();

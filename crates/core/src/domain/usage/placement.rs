@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::{Members, Pool, PoolUid};
-use crate::domain::rules::Rules;
 use crate::domain::slave::table::SlaveKey;
 use crate::domain::slave::{Placement, pattern};
 use crate::domain::state::State;

@@ -30,12 +30,6 @@ impl ReportIds {
         self.by_time.get_min().is_some_and(|(at, _)| !is_alive(*at, now))
     }
 
-    /// Returns all ids by time, oldest first.
-    #[must_use]
-    pub fn by_time(&self) -> &Set<(Moment, u64)> {
-        &self.by_time
-    }
-
     /// Remembers an id, or extends its lifetime if it is already known.
     pub fn insert(&mut self, id: u64, at: Moment) {
         if let Some(before) = self.by_id.insert(id, at) {
@@ -63,6 +57,13 @@ impl ReportIds {
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.by_time.len() == self.by_id.len()
+    }
+
+    /// Returns what a checkpoint stores.
+    pub(in crate::domain) fn stored(&self) -> &Set<(Moment, u64)> {
+        // The ignored field is rebuilt.
+        let ReportIds { by_time, by_id: _ } = self;
+        by_time
     }
 }
 

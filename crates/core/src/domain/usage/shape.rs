@@ -49,7 +49,7 @@ pub(in crate::domain) fn sum(rows: &[RowRef<'_>]) -> Option<u64> {
 }
 
 /// Returns the number of bytes whose sourcetype is not allowed. If `allowed` is `None`, all sourcetypes are allowed.
-pub(in crate::domain) fn disallowed(rules: u32, allowed: Option<&Set<Name>>, rows: &[RowRef<'_>]) -> u64 {
+pub(in crate::domain) fn disallowed(rules: Rules, allowed: Option<&Set<Name>>, rows: &[RowRef<'_>]) -> u64 {
     let Some(allowed) = allowed else { return 0 };
 
     let prefixes = LazyCell::new(|| Vec::from_iter(allowed.iter().filter_map(|name| name.strip_suffix('*'))));

@@ -14,6 +14,7 @@ use crate::domain::pool::PoolUid;
 use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 use crate::projection::license::name::display_name;
 
 /// Minimum number of digits that identify a license, which is how many a warning shows.
@@ -81,7 +82,7 @@ impl Subject {
                 .any(|counted| self.is_in_report(counted.report.slave, counted.pool, &counted.stack)),
             Outcome::Refused(_) => record.details.iter().flat_map(|details| &details.refused_request).any(|request| {
                 self.is(&request.object)
-                    || request.numbers.iter().any(|(field, id)| field == "session" && self.is_session(*id))
+                    || request.numbers.iter().any(|(field, id)| *field == Word::SESSION && self.is_session(*id))
             }),
             Outcome::Repeated { .. } => false,
         }

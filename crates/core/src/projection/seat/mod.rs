@@ -2,7 +2,6 @@
 
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
-use crate::domain::rules::Rules;
 use crate::domain::seat::binding::BoundType;
 use crate::domain::seat::history::SeatDay;
 use crate::domain::seat::queue::WaitReason;

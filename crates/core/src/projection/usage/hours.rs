@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::{DayTotals, Event};
 use crate::domain::name::{Map, Name};
-use crate::domain::rules::Rules;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};

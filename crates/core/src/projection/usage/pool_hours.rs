@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use super::hours::{HOUR_MS, Interval, closed_day, start_of_hour};
 use crate::domain::engine::record::Record;
 use crate::domain::pool::{Pool, PoolUid};
-use crate::domain::rules::Rules;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
 use crate::domain::time::Moment;

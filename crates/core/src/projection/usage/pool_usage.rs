@@ -17,7 +17,6 @@ use super::MAX_NAMES_PER_DAY;
 use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name};
 use crate::domain::pool::PoolUid;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::projection::select::smallest;

@@ -8,7 +8,6 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::name::{Map, SlaveId};
-use crate::domain::rules::Rules;
 use crate::domain::slave::transient::is_transient;
 use crate::domain::state::State;
 use crate::domain::time::Day;

@@ -19,6 +19,7 @@ use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
 use quartermaster_core::domain::name::{Name, Set, hex};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::state::NEWEST_RULES;
@@ -44,7 +45,7 @@ pub(crate) struct Script {
 type Output = Result<String, Box<dyn Error>>;
 
 impl Script {
-    pub(crate) fn under(rules: u32) -> Script {
+    pub(crate) fn under(rules: Rules) -> Script {
         Script { world: World::under(rules), last: Vec::new(), tokens: 0, exchanges: Vec::new() }
     }
 

@@ -9,6 +9,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::binding::{Binding, Count};
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Assessment;
@@ -35,7 +36,7 @@ struct Site {
 }
 
 impl Site {
-    fn new(rules: u32) -> Site {
+    fn new(rules: Rules) -> Site {
         let mut world = World::under(rules);
         USERS.iter().for_each(|user| holder(&mut world, user));
         Site { world }

@@ -16,7 +16,6 @@ use quartermaster_core::domain::event::{DayTotals, DayUse, Event};
 use quartermaster_core::domain::license::entitlement::Entitlement;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::pool::PoolUid;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::queue;
 use quartermaster_core::domain::seat::state::Tally;

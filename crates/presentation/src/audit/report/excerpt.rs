@@ -16,7 +16,6 @@ use quartermaster_core::codec::blake3::blake3;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::rules::Rules;
 
 use super::archive::File;
 use super::lines::{Draft, Kind};

@@ -40,7 +40,6 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::history;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};

@@ -19,14 +19,15 @@ use crate::apply::journal::{self, POSITION_KEY};
 use crate::apply::retention::{self, Cause};
 use crate::apply::verify::Chains;
 use crate::host;
-use crate::node::shared::Shared;
+use crate::node::shared::{Shared, Storage};
 use crate::peers::snapshot_progress::SnapshotProgress;
+use crate::read::published_state::PublishedState;
 use crate::store::{Retention, StateDb, StoredRow};
 use crate::types::{DeltaBase, SnapshotFiles};
 
 /// Returns the position that an incremental snapshot can build on, or `None` if this node has no records.
-pub(crate) fn base(shared: &Shared) -> Option<DeltaBase> {
-    let published = shared.published.newest();
+pub(crate) fn base(storage: &Storage, published: &PublishedState) -> Option<DeltaBase> {
+    let published = published.newest();
     let state = &published.state;
     if state.heads.seq == 0 {
         return None;
@@ -36,7 +37,7 @@ pub(crate) fn base(shared: &Shared) -> Option<DeltaBase> {
     // has applied nothing since it installed the last snapshot, that transfer probably took so long that the leader
     // purged the following log entries. Without the checkpoint, each further transfer is shorter than the one before,
     // so the node catches up as long as the link is faster than the writes.
-    let wants_checkpoint = shared.snapshots.installed() != Some(published.index());
+    let wants_checkpoint = storage.snapshots.installed() != Some(published.index());
     Some(DeltaBase { heads: state.heads, rules: state.rules, wants_checkpoint })
 }
 
@@ -54,12 +55,13 @@ pub(crate) async fn receive(
         let mut parts = PartReader { stream, buffer: BytesMut::new() };
         let Part::Header(header) = parts.read()? else { return Err(out_of_order()) };
         let settings = Settings::clone(&shared.published.newest().state.settings);
-        room::make_room(&shared, &header, &settings)?;
+        room::make_room(&shared.storage, &shared.published, &header, &settings)?;
 
         // Copy this node's database, and add the stream to the copy.
-        let mut files = SnapshotFiles::temporary(shared.snapshots.fresh_dir(&shared.dirs.received(), "incoming"));
-        std::fs::create_dir_all(shared.dirs.received())?;
-        host::block_on(shared.flusher.snapshot(files.dir.clone())).map_err(io::Error::other)?;
+        let mut files =
+            SnapshotFiles::temporary(shared.storage.snapshots.fresh_dir(&shared.storage.dirs.received(), "incoming"));
+        std::fs::create_dir_all(shared.storage.dirs.received())?;
+        host::block_on(shared.storage.flusher.snapshot(files.dir.clone())).map_err(io::Error::other)?;
 
         extend(&files.dir, &base, &header, &settings, &mut parts, shared.peers.incoming_snapshot())?;
         // `extend` has checked each record, so the caller can skip the verification that a full snapshot needs.
@@ -146,6 +148,7 @@ fn append(db: &StateDb, chains: &mut Chains, rows: Vec<SentRow>) -> io::Result<(
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_core::domain::rules::Rules;
     use quartermaster_core::domain::state::Heads;
 
     use super::*;
@@ -163,7 +166,7 @@ mod tests {
         });
 
         let receiver = StateDb::create(&dir.path().join("receiver")).unwrap();
-        append(&receiver, &mut Chains::resume(Heads::default(), 0, 0), rows.collect()).unwrap();
+        append(&receiver, &mut Chains::resume(Heads::default(), Rules::default(), 0), rows.collect()).unwrap();
         assert_eq!(blocks(&receiver), blocks(&sender));
     }
 }

@@ -6,21 +6,21 @@
 use std::io;
 
 use quartermaster_core::domain::cluster::settings::Settings;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Day;
 
 use super::Header;
 use crate::apply::drop_pause::DropPause;
 use crate::apply::retention::{self, Cause};
 use crate::apply::{kept_checkpoints, room};
-use crate::node::shared::Shared;
+use crate::node::shared::Storage;
 use crate::peers::snapshot_send::check_space;
+use crate::read::published_state::PublishedState;
 use crate::store::{StateDb, StoreError, bytes_held_by};
 use crate::types::Disk;
 
 /// Fails unless the disk has room for a snapshot of this size.
-pub(crate) fn check_room(shared: &Shared, bytes: u64) -> io::Result<()> {
-    let space = shared.journal.with_db(StateDb::space).map_err(io::Error::other)?;
+pub(crate) fn check_room(storage: &Storage, bytes: u64) -> io::Result<()> {
+    let space = storage.journal.with_db(StateDb::space).map_err(io::Error::other)?;
     check_space(Disk { free_bytes: space.free, total_bytes: space.total }, bytes)
 }
 
@@ -28,27 +28,38 @@ pub(crate) fn check_room(shared: &Shared, bytes: u64) -> io::Result<()> {
 ///
 /// A node that was down still has the days that its peers have dropped in the meantime. A disk that is sized for the
 /// retention cannot hold those and the missed days together.
-pub(super) fn make_room(shared: &Shared, header: &Header, settings: &Settings) -> io::Result<()> {
-    if check_room(shared, header.bytes).is_ok() {
+pub(super) fn make_room(
+    storage: &Storage,
+    published: &PublishedState,
+    header: &Header,
+    settings: &Settings,
+) -> io::Result<()> {
+    if check_room(storage, header.bytes).is_ok() {
         return Ok(());
     }
 
-    let _dropping = shared.maintenance.lock_dropping();
-    shared.snapshots.release();
-    let dropped = shared.journal.with_db(|db| drop_days(shared, db, header, settings));
+    let _dropping = storage.maintenance.lock_dropping();
+    storage.snapshots.release();
+    let dropped = storage.journal.with_db(|db| drop_days(storage, published, db, header, settings));
     dropped.map_err(io::Error::other)?;
-    check_room(shared, header.bytes)?;
-    pause(shared).end();
+    check_room(storage, header.bytes)?;
+    pause(storage).end();
     Ok(())
 }
 
 /// Returns the marker that delays further early drops while the last one has not freed the expected space.
-fn pause(shared: &Shared) -> DropPause {
-    DropPause(shared.dirs.root.join("dropped-for-snapshot"))
+fn pause(storage: &Storage) -> DropPause {
+    DropPause(storage.dirs.root.join("dropped-for-snapshot"))
 }
 
 /// Drops the fewest days that make room, and only days that this node would have dropped had it been running.
-fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings) -> Result<(), StoreError> {
+fn drop_days(
+    storage: &Storage,
+    published: &PublishedState,
+    db: &StateDb,
+    header: &Header,
+    settings: &Settings,
+) -> Result<(), StoreError> {
     let days = &header.position.days;
     let Some(&(last_day, _)) = days.last() else { return Ok(()) };
     let dropped = retention::dropped(db)?;
@@ -59,9 +70,9 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     // have expired.
     let expired = if header.dropped_for_room { 0 } else { header.dropped };
     let mut limit = expired;
-    if shared.drop_when_full
-        && shared.published.newest().state.rules.drops_usage_when_full()
-        && !pause(shared).is_active(space.free)
+    if storage.drop_when_full
+        && published.newest().state.rules.drops_usage_when_full()
+        && !pause(storage).is_active(space.free)
     {
         // This node's calendar is outdated, so take the day after the sender's last closed one as today.
         let droppable = room::droppable(days, Day(last_day.0 + 1), dropped);
@@ -75,7 +86,7 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     ends.extend(days.iter().map(|(_, end)| *end).filter(|end| (dropped + 1..=limit).contains(end)));
 
     // A transfer that this one replaces may not have removed its files yet.
-    let needed = header.bytes.saturating_sub(bytes_held_by(&shared.dirs.received()));
+    let needed = header.bytes.saturating_sub(bytes_held_by(&storage.dirs.received()));
     let checkpoints = kept_checkpoints::older(db)?;
     let is_enough = |&(&end, row_bytes): &(&u64, u64)| {
         let free_bytes = space.free + row_bytes + kept_checkpoints::bytes_before(&checkpoints, end);
@@ -88,7 +99,7 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     if upto > dropped {
         let cause = if upto <= expired { Cause::Expired } else { Cause::NoRoom };
         retention::drop_upto(db, upto, &header.position, settings, cause)?;
-        pause(shared).begin(space.free, space.free + freed);
+        pause(storage).begin(space.free, space.free + freed);
         tracing::warn!(
             last = upto,
             free_bytes = space.free,

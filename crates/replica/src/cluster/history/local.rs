@@ -11,7 +11,6 @@ use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::base::BoxFuture;
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::rules::Rules;
 
 use crate::log::WeakLog;
 use crate::node::shared::Shared;
@@ -58,7 +57,7 @@ impl LocalData for Data {
                 Some(vote) if leads => self.run.wrapping_add(vote.leader_id.term),
                 Some(_) | None => self.run,
             };
-            if let Some(snapshot) = shared.snapshots.installed()
+            if let Some(snapshot) = shared.storage.snapshots.installed()
                 && Some(snapshot) <= index(applied.log)
             {
                 run ^= snapshot.rotate_left(u32::BITS);
@@ -118,7 +117,7 @@ pub(super) fn applied(shared: &Shared) -> AppliedPosition {
 }
 
 fn last_audit_record(shared: &Shared, upto: u64) -> Option<(u64, Hash)> {
-    let page = shared.journal.page_back(PageBack { before: upto + 1, limit: 1, audit_only: true }).ok()?;
+    let page = shared.storage.journal.page_back(PageBack { before: upto + 1, limit: 1, audit_only: true }).ok()?;
     page.first().map(|record| (record.seq, record.digest))
 }
 
@@ -159,13 +158,13 @@ pub(super) fn includes(
     if own.seq == theirs.seq {
         return Some(true);
     }
-    if let Some(record) = shared.journal.get(theirs.seq).ok()? {
+    if let Some(record) = shared.storage.journal.get(theirs.seq).ok()? {
         return Some(record.digest == theirs.digest);
     }
 
     // The peer's last record was dropped here. Its last audit record can prove a conflict, but not an agreement.
     let (seq, digest) = theirs.audit?;
-    let record = shared.journal.get(seq).ok()?;
+    let record = shared.storage.journal.get(seq).ok()?;
     if record.is_some_and(|record| record.digest == digest) { None } else { Some(false) }
 }
 
@@ -180,7 +179,7 @@ pub(super) fn history(shared: &Shared, has_entries: bool, newest: &StoredMembers
     // proves that the first entry was committed.
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
-        bootstrap: shared.journal.first_digest(),
+        bootstrap: shared.storage.journal.first_digest(),
         has_log: has_entries || published.log.is_some(),
         is_strict: published.state.rules.requires_founding_mark(),
         voters: newest.voter_ids().collect(),

@@ -100,7 +100,7 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
 }
 
 fn stop_for_lost_data(shared: &Shared, peer: u64, reason: &str) {
-    let dir = shared.dirs.root.display();
+    let dir = shared.storage.dirs.root.display();
     let advice = "If the node's own disk is not mounted, mount it; otherwise";
     stop(shared, &format!("node {peer} rejects the data in {dir}: {reason}. {advice} {REPLACE}"));
 }
@@ -112,7 +112,7 @@ fn stop_for_majority(shared: &Shared, majority: &BTreeSet<u64>) {
          {}. If their disks were rolled back, this may be the only copy of acknowledged writes: keep it, and see \
          \"Conflicting histories\" in docs/operate/rollback.md",
         nodes.join(", "),
-        shared.dirs.root.display(),
+        shared.storage.dirs.root.display(),
         local::applied(shared).seq,
     );
     stop(shared, &reason);
@@ -120,14 +120,14 @@ fn stop_for_majority(shared: &Shared, majority: &BTreeSet<u64>) {
 
 /// Stores the verdict and stops the node. This blocks the replica's thread, so that the node casts no vote in between.
 fn stop(shared: &Shared, reason: &str) {
-    if matches!(*shared.phase.borrow(), Phase::Failed(_)) && shared.dirs.conflict().exists() {
+    if matches!(*shared.phase.borrow(), Phase::Failed(_)) && shared.storage.dirs.conflict().exists() {
         return;
     }
 
     // Without the file, a restarted node would vote again until it meets a peer that has the evidence.
-    let store = || durable::replace(&shared.dirs.conflict(), reason.as_bytes(), durable::PUBLIC);
+    let store = || durable::replace(&shared.storage.dirs.conflict(), reason.as_bytes(), durable::PUBLIC);
     // The ballast is reserved disk space, which lets this write succeed on a full disk.
-    if let Err(error) = Ballast::of(&shared.dirs.root).lend(store) {
+    if let Err(error) = Ballast::of(&shared.storage.dirs.root).lend(store) {
         tracing::error!(%error, "cannot record the conflict in the data directory");
     }
     shared.fail(reason);

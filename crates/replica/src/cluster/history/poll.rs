@@ -73,7 +73,7 @@ async fn compare_with_old_version(shared: &Arc<Shared>, node: u64, deadline: Ins
     }
 
     let Some(status) = shared.peer_reports.get(node).map(|last| last.report.status) else { return };
-    let record = local::read_journal(shared, move |shared| shared.journal.get(status.applied_seq)).await;
+    let record = local::read_journal(shared, move |shared| shared.storage.journal.get(status.applied_seq)).await;
     if matches!(record, Some(Ok(Some(record))) if record.digest != status.digest) {
         check.suspend(node, Conflict::Diverged);
     }

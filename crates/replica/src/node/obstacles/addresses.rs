@@ -85,7 +85,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         let known = resolved_addresses(hosts);
         // Until it has caught up, a node may not know all members.
         if known != saved && shared.phase.borrow().serves() {
-            let dir = shared.dirs.root.clone();
+            let dir = shared.storage.dirs.root.clone();
             let addresses = known.clone();
             let written = host::spawn_blocking(move || save(&dir, &addresses)).await.map_err(host::resume_panic);
             match written.unwrap_or_else(|error| Err(io::Error::other(error))) {

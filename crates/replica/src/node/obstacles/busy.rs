@@ -48,7 +48,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
 }
 
 async fn would_be_refused(shared: &Shared) -> bool {
-    if shared.journal.tail_bytes() > MAX_TAIL_BYTES {
+    if shared.storage.journal.tail_bytes() > MAX_TAIL_BYTES {
         return true;
     }
 

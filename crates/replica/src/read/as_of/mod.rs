@@ -107,7 +107,7 @@ pub enum AsOfError {
 
 impl AsOfError {
     fn failed(cause: impl std::fmt::Display) -> AsOfError {
-        AsOfError::Unavailable(Unavailable::NotServing(format!("cannot read the earlier state: {cause}")))
+        AsOfError::Unavailable(Unavailable::Internal(format!("cannot read the earlier state: {cause}")))
     }
 }
 
@@ -210,7 +210,7 @@ impl Replica {
             Replica::InMemory(in_memory) => timeout(TIMEOUT, in_memory.as_of.view(Arc::clone(in_memory), query)).await,
             Replica::Cluster(cluster) => {
                 let shared = cluster.readable().map_err(AsOfError::Unavailable)?;
-                timeout(TIMEOUT, shared.as_of.view(Arc::clone(&shared.journal), query)).await
+                timeout(TIMEOUT, shared.as_of.view(Arc::clone(&shared.storage.journal), query)).await
             }
         };
         answer.unwrap_or(Err(AsOfError::Unavailable(Unavailable::Busy)))

@@ -40,7 +40,7 @@ async fn assert_receives_little(testbed: &Testbed, missed: u64) {
     node.wait_until_serving().await;
     let shared = node.cluster.parts();
     let received = testbed.simulation.network().take_received()[&3];
-    assert!(shared.snapshots.installed().is_some());
+    assert!(shared.storage.snapshots.installed().is_some());
     assert!((missed / 2..2 * missed).contains(&(received / REPORT_BYTES)), "{received} bytes");
 }
 

@@ -61,7 +61,7 @@ async fn check_history(testbed: &Testbed, reports: &[u64]) {
             assert_eq!(Box::pin(used_at(&node, seq)).await, Ok(day), "node {}", node.id);
         }
 
-        let journal = &node.cluster.parts().journal;
+        let journal = &node.cluster.parts().storage.journal;
         let days = journal.position().days;
         assert_eq!(days.len(), reports.len());
         for (day, end) in days.iter() {

@@ -55,7 +55,7 @@ fn describe(node: &Node) -> String {
     if !rejected.is_empty() {
         parts.push(format!("rejects {rejected:?}"));
     }
-    if let Some(index) = node.cluster.shared().ok().and_then(|shared| shared.snapshots.installed()) {
+    if let Some(index) = node.cluster.shared().ok().and_then(|shared| shared.storage.snapshots.installed()) {
         parts.push(format!("installed a snapshot up to entry {index}"));
     }
     parts.extend(problem);
@@ -101,7 +101,7 @@ fn check_purge(node: &Node, checked: &mut BTreeMap<u64, u64>) -> Result<(), Stri
         return Ok(());
     }
 
-    let db = StateDb::open_read_only(&node.cluster.parts().dirs.state()).expect("a state database");
+    let db = StateDb::open_read_only(&node.cluster.parts().storage.dirs.state()).expect("a state database");
     let position = db.meta(POSITION_KEY).expect("a readable database");
     let flushed = position.and_then(|bytes| Position::decode(&bytes).expect("a position").log);
     if flushed < Some(purged) {
@@ -125,8 +125,8 @@ async fn positions(node: &Node) -> Option<[u64; 4]> {
     let shared = node.cluster.shared().ok()?;
     let raft = shared.raft()?;
     let purged = raft.metrics().borrow_watched().purged.map_or(0, |log| log.index);
-    let flushed = *shared.flusher.flushed.borrow();
-    let applied = shared.journal.position().log.map_or(0, |log| log.index);
+    let flushed = *shared.storage.flusher.flushed.borrow();
+    let applied = shared.storage.journal.position().log.map_or(0, |log| log.index);
     // openraft does not answer while it waits for a sync of its vote.
     let committed = raft.with_raft_state(|state| state.local_committed().map_or(0, |log| log.index));
     Some([purged, flushed, applied, timeout(POLL_INTERVAL, committed).await.ok()?.ok()?])
@@ -137,14 +137,15 @@ pub(super) fn held(testbed: &Testbed) -> Vec<String> {
     let of_node = |node: Rc<Node>| {
         let shared = node.cluster.parts();
         let entries = |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten();
-        let sent = entries(shared.dirs.snapshots()).filter(|dir| dir.file_name().to_string_lossy().starts_with("sent"));
+        let sent = entries(shared.storage.dirs.snapshots())
+            .filter(|dir| dir.file_name().to_string_lossy().starts_with("sent"));
         let counts = [
             ("forwarded batches", shared.proposals.forwarded_count()),
             ("waiting writes", shared.waiters.count()),
             ("bytes of waiting writes", shared.waiters.bytes()),
             ("snapshot errors", shared.peers.snapshot_errors().len()),
             ("snapshots to send", sent.count()),
-            ("received snapshots", entries(shared.dirs.received()).count()),
+            ("received snapshots", entries(shared.storage.dirs.received()).count()),
         ];
         let id = node.id;
         counts

@@ -231,7 +231,7 @@ impl Run<'_> {
     /// Returns true if the nodes had different results at the same log index, or have different records.
     fn differ(&self, one: &Node, other: &Node) -> bool {
         self.applied[&one.id].iter().any(|(index, end)| {
-            let record = other.cluster.parts().journal.get(end.0).ok().flatten();
+            let record = other.cluster.parts().storage.journal.get(end.0).ok().flatten();
             self.applied[&other.id].get(index).is_some_and(|theirs| theirs != end)
                 || record.is_some_and(|record| record.digest != end.1)
         })

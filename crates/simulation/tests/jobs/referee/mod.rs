@@ -17,6 +17,7 @@ use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::queue::{self, WaitReason};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 
 use crate::plan::{BOUND, Capacity};
@@ -95,7 +96,7 @@ fn tokens(seat_type: &str, workers: u64) -> u64 {
 fn refused_workers(record: &Record) -> u64 {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
     let mut numbers = request.into_iter().flat_map(|request| &request.numbers);
-    numbers.find(|(name, _)| name == "workers").map_or(1, |(_, workers)| *workers)
+    numbers.find(|(name, _)| *name == Word::WORKERS).map_or(1, |(_, workers)| *workers)
 }
 
 impl Referee {

@@ -13,6 +13,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
 use quartermaster_core::domain::seat::event::SeatEvent;
@@ -71,12 +72,12 @@ impl Drop for Site {
 
 impl Site {
     /// Creates a site with the plan that `make_plan` derives from a seed.
-    pub(crate) fn of_seed(seed: u64, rules: u32, make_plan: fn(&mut Rng) -> Plan) -> Site {
+    pub(crate) fn of_seed(seed: u64, rules: Rules, make_plan: fn(&mut Rng) -> Plan) -> Site {
         let mut random = Rng::with_seed(seed);
         Site::new(rules, make_plan(&mut random), &mut random)
     }
 
-    pub(crate) fn new(rules: u32, plan: Plan, random: &mut Rng) -> Site {
+    pub(crate) fn new(rules: Rules, plan: Plan, random: &mut Rng) -> Site {
         let cluster = Cluster::new(rules);
         let mut referee = Referee::new(plan.capacity);
         let token_files = USERS.map(|user| {

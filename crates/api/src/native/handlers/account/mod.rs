@@ -14,7 +14,6 @@ use quartermaster_core::domain::account::{license, seat_token, token_use};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::owner;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::Principal;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;

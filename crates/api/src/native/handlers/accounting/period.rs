@@ -5,7 +5,6 @@
 
 use quartermaster_core::domain::accounting::late_usage::has_refusal;
 use quartermaster_core::domain::accounting::seats::Unit;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::day_state;

@@ -9,7 +9,6 @@ use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::warning::{self, PoolWarnings};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::pool;
-use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::expiry::ends_in_lockout;

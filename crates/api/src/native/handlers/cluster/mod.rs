@@ -17,7 +17,9 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Consistency, MemberStatus, Status, Unavailable, View};
 use tokio::time::Instant;
@@ -89,7 +91,7 @@ pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
     if !api.as_ref().is_none_or(is_url) {
         return Err(bad_body("api must be a URL, such as https://n1.example:8089"));
     }
-    if [&peer, &api].into_iter().flatten().any(|text| check_text("address", text, 2 * MAX_NAME_CHARS).is_err()) {
+    if [&peer, &api].into_iter().flatten().any(|text| check_text(Word::ADDRESS, text, 2 * MAX_NAME_CHARS).is_err()) {
         return Err(bad_body(format!("an address can have at most {} characters", 2 * MAX_NAME_CHARS)));
     }
 
@@ -199,7 +201,7 @@ pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
         must_set_time: status.must_set_time,
         day: state.calendar.today.into(),
         day_ends: state.calendar.ends.into(),
-        rules: state.rules,
+        rules: state.rules.number(),
         active_group: state.licensing.active_group.to_string(),
         tickets: state
             .nodes
@@ -252,7 +254,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         last_contact_ms: member.last_contact_ms,
         down_since: member.down_since.map(Into::into),
         version: report.version.clone(),
-        newest_rules: report.newest_rules,
+        newest_rules: report.newest_rules.map(Rules::number),
         certificates_end: (report.certificates.end > 0)
             .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
         certificates_site: report.certificates.site.map(|site| hex(&site)),
@@ -309,13 +311,13 @@ pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
     let reply = call.submit(command, &body).await?;
 
     let Outcome::Done(events) = &reply.outcome else {
-        return Err(Unavailable::NotServing("unexpected result while creating a ticket".to_owned()).into());
+        return Err(Unavailable::ResultLost("unexpected result while creating a ticket".to_owned()).into());
     };
     let created_ticket = events.iter().find_map(|event| match event {
         Event::TicketCreated { ticket } => Some(ticket),
         _ => None,
     });
-    let ticket = created_ticket.ok_or_else(|| Unavailable::NotServing("no ticket was created".to_owned()))?;
+    let ticket = created_ticket.ok_or_else(|| Unavailable::ResultLost("no ticket was created".to_owned()))?;
 
     let status = call.cx.replica.status();
     let state = &reply.view.state;

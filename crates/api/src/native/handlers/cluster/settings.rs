@@ -5,7 +5,6 @@ use std::time::Duration;
 use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_presentation::convert::domain_changes;

@@ -92,7 +92,7 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
         replay.notes.extend(not_replayed(&before.state, &after));
         (replay, Box::new(SeatReplay::new(&before.state, &after, from)), guard)
     });
-    let (mut replay, seats, _guard) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let (mut replay, seats, _guard) = work.await.map_err(|error| Unavailable::Internal(error.to_string()))?;
 
     if !seats.types.is_empty() {
         let add = |seats: &mut Box<SeatReplay>, stored: &StoredRecord| {

@@ -100,7 +100,7 @@ async fn send(
                     && !sender.is_closed()
                 {
                     let (page, _) = replica.audit_records(Page { after, limit: CHUNK_RECORDS }).await?;
-                    let text = lines.write(&page).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+                    let text = lines.write(&page).map_err(|error| Unavailable::Internal(error.to_string()))?;
                     if !text.is_empty() {
                         drop(sender.send(Ok(text.into())).await);
                     }
@@ -141,5 +141,5 @@ pub(in crate::native) fn signer(context: &Context, at: u64) -> Result<Arc<Signer
 }
 
 pub(in crate::native) fn failed(error: impl ToString) -> ApiError {
-    Unavailable::NotServing(error.to_string()).into()
+    Unavailable::Internal(error.to_string()).into()
 }

@@ -78,7 +78,7 @@ impl PageBuilder {
         self.scanned += 1;
         self.scanned_bytes += stored.bytes.len();
         if let Some(record) = matching(stored, filter, state, &mut self.licenses, replica).await? {
-            let json = to_raw_value(&record).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+            let json = to_raw_value(&record).map_err(|error| Unavailable::Internal(error.to_string()))?;
             self.bytes += json.get().len();
             self.records.push(json);
         }
@@ -293,7 +293,7 @@ async fn matching(
 pub(super) fn decode(stored: &StoredRecord) -> Result<Record> {
     Record::decode(&stored.bytes).map_err(|error| {
         tracing::error!(seq = stored.seq, %error, "cannot decode a journal record");
-        Unavailable::NotServing(format!("cannot decode journal record {}", stored.seq)).into()
+        Unavailable::Internal(format!("cannot decode journal record {}", stored.seq)).into()
     })
 }
 

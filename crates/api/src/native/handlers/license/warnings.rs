@@ -10,7 +10,6 @@ use quartermaster_core::domain::license::acceptance::MAX_ACCEPTED;
 use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::{License, LicenseId, outlook};
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::rules::Rules as _;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::license::changes::only_in;

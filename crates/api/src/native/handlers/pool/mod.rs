@@ -15,7 +15,6 @@ use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, SlaveId};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::VersionedObject;

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Map, Name, Set};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{SeatCommand, proofs, queue};

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::queue::{self, Backlog};

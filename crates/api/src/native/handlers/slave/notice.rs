@@ -11,6 +11,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, check_name};
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::slave::host_name;
 use quartermaster_system::zone::Zone;
@@ -83,12 +84,12 @@ fn to_command(state: &State, report: NoticeReport) -> Result<ReportNotices> {
 pub(in crate::native) fn identity(call: &Call) -> Result {
     let state = &*call.view().state;
     let user = &call.caller().actor.user;
-    check_name("slave", call.path_param(0))?;
+    check_name(Word::SLAVE, call.path_param(0))?;
     let id = known_as(state, call.path_param(0));
 
     let mut host_match = HostMatch::Keep;
     if let Some(host) = call.head.param("host") {
-        check_name("host", host)?;
+        check_name(Word::HOST, host)?;
         host_match = host_name::compare(state, user, &id, host);
     }
 

@@ -6,7 +6,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::source::survey::{Holding, holders_of};
 use quartermaster_core::domain::source::{Meter, Source};
 use quartermaster_core::domain::state::State;

@@ -18,7 +18,6 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::source::verdict::Verdict;
 use quartermaster_core::domain::source::{Description, Meter, Reading, Source, SourceCommand, SourceLicense};

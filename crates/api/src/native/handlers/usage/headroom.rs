@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::check_name;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
 use quartermaster_core::projection::pool::headroom::Headroom;
 
@@ -30,7 +30,7 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         return Err(bad_body(format!("a request can name at most {MAX_HEADROOM_SLAVES} slaves")));
     }
     for slave in &slaves {
-        check_name("slave", slave)?;
+        check_name(Word::SLAVE, slave)?;
     }
 
     let state = Arc::clone(&call.view().state);

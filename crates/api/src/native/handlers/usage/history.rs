@@ -16,7 +16,6 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::event::DayTotals;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::day_state;

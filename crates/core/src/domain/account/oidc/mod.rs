@@ -29,6 +29,7 @@ use crate::domain::name::{Map, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::oidc::StoredOidcCommand;
+use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
 /// Maximum number of trust rules of one user, and of links of one user group.
@@ -70,7 +71,11 @@ impl GroupLink {
     /// # Errors
     /// Fails if a name is invalid.
     pub fn check(&self) -> Result<(), Refusal> {
-        check_name("provider", &self.provider).and(check_claim("provider group", &self.group))
+        check_name(Word::PROVIDER, &self.provider).and(check_claim(
+            Word::PROVIDER_GROUP,
+            Word::LENGTH_OF_PROVIDER_GROUP,
+            &self.group,
+        ))
     }
 }
 
@@ -254,17 +259,20 @@ impl Oidc {
 
     /// Returns the events that rebuild this state, for a checkpoint.
     pub(in crate::domain) fn events(&self) -> impl Iterator<Item = OidcEvent> {
-        let trust = self.trust.clone().into_iter();
+        // The ignored field is rebuilt.
+        let Oidc { trust, links, people, intended, vouchers, bans, by_subject: _ } = self;
+
+        let trust = trust.clone().into_iter();
         let trust = trust.map(|(user, rules)| OidcEvent::TrustSet { user, rules: Vec::from_iter(rules) });
-        let links = self.links.clone().into_iter();
+        let links = links.clone().into_iter();
         let links = links.map(|(group, links)| OidcEvent::LinksSet { group, links: Vec::from_iter(links) });
-        let people = self.people.clone().into_iter();
+        let people = people.clone().into_iter();
         let people = people.map(|(user, identity)| OidcEvent::PersonSet { user, identity: Some(identity) });
 
-        let marks = self.intended.clone().into_iter();
+        let marks = intended.clone().into_iter();
         let marks = marks.map(|(user, rules)| OidcEvent::TrustMarked { user, rules: Vec::from_iter(rules) });
-        let vouchers = self.vouchers.clone().into_iter().map(|(user, voucher)| OidcEvent::Vouched { user, voucher });
-        let bans = self.bans.clone().into_iter().map(|(identity, user)| OidcEvent::Banned { user, identity });
+        let vouchers = vouchers.clone().into_iter().map(|(user, voucher)| OidcEvent::Vouched { user, voucher });
+        let bans = bans.clone().into_iter().map(|(identity, user)| OidcEvent::Banned { user, identity });
         trust.chain(links).chain(people).chain(marks).chain(vouchers).chain(bans)
     }
 
@@ -341,20 +349,16 @@ fn is_subset<T: Ord + Clone>(items: &[T], superset: &Set<T>) -> bool {
     items.iter().all(|item| superset.contains(item))
 }
 
-fn check_claim(what: &str, text: &str) -> Result<(), Refusal> {
-    check_range(&format!("the length of a {what}"), text.chars().count() as u64, 1, MAX_CLAIM_CHARS as u64)?;
+fn check_claim(what: Word, its_length: Word, text: &str) -> Result<(), Refusal> {
+    check_range(its_length, text.chars().count() as u64, 1, MAX_CLAIM_CHARS as u64)?;
     check_text(what, text, MAX_CLAIM_CHARS)
 }
 
 /// Checks the limits for giving one object `count` rules or links.
-fn check_count<T: Ord + Clone>(what: &str, all: &Map<Name, Set<T>>, name: &Name, count: usize) -> Result<(), Refusal> {
-    check_range(what, count as u64, 0, MAX_RULES_PER_OBJECT as u64)?;
+fn check_count<T: Ord + Clone>(what: Word, all: &Map<Name, Set<T>>, name: &Name, count: usize) -> Result<(), Refusal> {
+    check_range(what.clone(), count as u64, 0, MAX_RULES_PER_OBJECT as u64)?;
     let others: usize = all.iter().filter(|(other, _)| *other != name).map(|(_, items)| items.len()).sum();
-    if others + count > MAX_RULES {
-        Err(Refusal::TooMany { what: what.into(), limit: MAX_RULES as u64 })
-    } else {
-        Ok(())
-    }
+    if others + count > MAX_RULES { Err(Refusal::TooMany { what, limit: MAX_RULES as u64 }) } else { Ok(()) }
 }
 
 pub(super) fn decide(state: &State, intent: &Intent, command: &OidcCommand) -> Result<Vec<Event>, Refusal> {
@@ -379,7 +383,7 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     if state.pools.owners.values().any(|owner| owner == name) {
         check_within_own(state, &intent.actor, &[Right::View])?;
     }
-    check_count("group links", &oidc.links, name, links.len())?;
+    check_count(Word::GROUP_LINKS, &oidc.links, name, links.len())?;
     links.iter().try_for_each(GroupLink::check)?;
 
     let before = oidc.links_of(name);
@@ -422,5 +426,5 @@ pub(super) fn check_token(state: &State, user: &Name, kind: TokenKind, ttl_ms: u
     if state.accounts.oidc.person(user).is_none() {
         return Ok(());
     }
-    check_range("ttl_ms", ttl_ms, 1_000, MAX_PERSONAL_TOKEN_MS)
+    check_range(Word::TTL_MS, ttl_ms, 1_000, MAX_PERSONAL_TOKEN_MS)
 }

@@ -8,8 +8,8 @@ use crate::domain::command::Intent;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, Set, check_name};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of people who stay banned after their accounts were deleted.
 pub const MAX_BANS: usize = 100_000;
@@ -58,7 +58,7 @@ pub(in crate::domain::account) fn keep_ban(state: &State, user: &Name) -> Result
         return Ok(None);
     }
     if state.accounts.oidc.bans.len() >= MAX_BANS {
-        return Err(Refusal::TooMany { what: "deleted accounts of disabled people".into(), limit: MAX_BANS as u64 });
+        return Err(Refusal::TooMany { what: Word::BANNED_PEOPLE, limit: MAX_BANS as u64 });
     }
     Ok(Some(OidcEvent::Banned { user: user.clone(), identity: identity.clone() }.into()))
 }
@@ -86,9 +86,9 @@ pub(super) fn attach(state: &State, intent: &Intent, name: &Name, identity: &Ide
     let oidc = &state.accounts.oidc;
     check_within_own(state, &intent.actor, &Right::ALL)?;
     let before = find_user(state, name)?;
-    check_name("provider", &identity.provider)?;
-    check_claim("issuer", &identity.issuer)?;
-    check_claim("subject", &identity.subject)?;
+    check_name(Word::PROVIDER, &identity.provider)?;
+    check_claim(Word::ISSUER, Word::LENGTH_OF_ISSUER, &identity.issuer)?;
+    check_claim(Word::SUBJECT, Word::LENGTH_OF_SUBJECT, &identity.subject)?;
 
     match oidc.account_of(identity) {
         Some(user) if user == name => return Ok(Vec::new()),
@@ -129,9 +129,9 @@ pub(super) fn move_all(
 ) -> Result<Vec<Event>, Refusal> {
     let oidc = &state.accounts.oidc;
     check_within_own(state, &intent.actor, &Right::ALL)?;
-    check_name("provider", provider)?;
-    check_claim("issuer", from)?;
-    check_claim("issuer", issuer)?;
+    check_name(Word::PROVIDER, provider)?;
+    check_claim(Word::ISSUER, Word::LENGTH_OF_ISSUER, from)?;
+    check_claim(Word::ISSUER, Word::LENGTH_OF_ISSUER, issuer)?;
 
     for (user, person) in oidc.people.iter().filter(|(_, person)| person.issuer == *from) {
         if let Some(other) = oidc.account_of(&Identity { issuer: issuer.clone(), ..person.clone() })

@@ -18,8 +18,8 @@ use crate::domain::event::Event;
 use crate::domain::evolve;
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, check_new_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of job logins of one user. A whole fleet may share a user. At the limit, a new login evicts the oldest
 /// one that has no seat.
@@ -50,13 +50,13 @@ pub enum Holder {
 }
 
 pub(super) fn decide(state: &State, intent: &Intent, request: &SignIn) -> Result<Vec<Event>, Refusal> {
-    check_claim("subject", &request.identity.subject)?;
+    check_claim(Word::SUBJECT, Word::LENGTH_OF_SUBJECT, &request.identity.subject)?;
     match &request.holder {
         Holder::Job(rule) => sign_in_job(state, &intent.actor.user, request, rule),
         Holder::Person(groups) => sign_in_person(state, intent, request, groups),
         Holder::DescribedJob { rule, claims, seat_types } => {
-            check_range("seat types", seat_types.len() as u64, 0, MAX_ANNOUNCED_TYPES)?;
-            seat_types.iter().try_for_each(|name| check_text("seat type", name, MAX_NAME_CHARS))?;
+            check_range(Word::SEAT_TYPES, seat_types.len() as u64, 0, MAX_ANNOUNCED_TYPES)?;
+            seat_types.iter().try_for_each(|name| check_text(Word::SEAT_TYPE, name, MAX_NAME_CHARS))?;
 
             let user = intent.actor.user.clone();
             let mut events = sign_in_job(state, &user, request, rule)?;
@@ -83,7 +83,7 @@ fn sign_in_job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -
 
     let tokens = &state.accounts.tokens;
     if tokens.with_hash(&request.hash).is_some() {
-        return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
+        return Err(Refusal::BadName { what: Word::TOKEN_HASH, name: Name::default() });
     }
 
     let mut events = vec![signed_in(user, request)];
@@ -93,7 +93,7 @@ fn sign_in_job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -
             .find(|token| token.kind == TokenKind::Job && !state.accounts.derived.has_seats(token.id));
         events.extend(oldest.map(|oldest| Event::TokensEnded { ids: vec![oldest.id] }));
     } else if tokens.len() >= MAX_TOKENS_FOR_JOBS {
-        return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS_FOR_JOBS as u64 });
+        return Err(Refusal::TooMany { what: Word::TOKENS, limit: MAX_TOKENS_FOR_JOBS as u64 });
     }
 
     let token = Token {
@@ -155,7 +155,7 @@ fn sign_in_person(state: &State, intent: &Intent, request: &SignIn, groups: &[Na
     }
 
     let group_count = after.accounts.user_groups.of_user(user).count();
-    check_range("groups of a user", group_count as u64, 0, MAX_GROUPS_PER_USER as u64)?;
+    check_range(Word::GROUPS_OF_USER, group_count as u64, 0, MAX_GROUPS_PER_USER as u64)?;
 
     let label = &identity.provider;
     let ttl_ms = state.settings.session_ms;
@@ -183,13 +183,13 @@ fn revoke_access(state: &State, user: &Name) -> Vec<Event> {
 /// Returns an account without a password or roles. An existing account of that name is never reused, because a provider
 /// can give a name to somebody else.
 fn new_account(state: &State, name: &Name) -> Result<Event, Refusal> {
-    check_new_name(state.rules, "user", name)?;
+    check_new_name(state.rules, Word::USER, name)?;
     check_not_system(name)?;
     if state.accounts.users.contains_key(name) {
         return Err(OidcRefusal::NameInUse { user: name.clone() }.into());
     }
     if state.accounts.users.len() >= MAX_USERS {
-        return Err(Refusal::TooMany { what: "users".into(), limit: MAX_USERS as u64 });
+        return Err(Refusal::TooMany { what: Word::USERS, limit: MAX_USERS as u64 });
     }
 
     let user = User {
@@ -210,7 +210,7 @@ fn memberships(state: &State, user: &Name, wanted: &Set<Name>) -> Result<Vec<Eve
         let Some(group) = state.accounts.user_groups.get(name) else { continue };
         let (joined, left) = match (group.members.contains(user), wanted.contains(name)) {
             (false, true) => {
-                check_range("members", group.members.len() as u64 + 1, 0, MAX_GROUP_MEMBERS as u64)?;
+                check_range(Word::MEMBERS, group.members.len() as u64 + 1, 0, MAX_GROUP_MEMBERS as u64)?;
                 (vec![user.clone()], Vec::new())
             }
             (true, false) => (Vec::new(), vec![user.clone()]),

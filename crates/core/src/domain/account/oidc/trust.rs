@@ -17,6 +17,7 @@ use crate::domain::name::{Name, Set, check_name, check_range, shortened};
 use crate::domain::pool::owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
+use crate::domain::stored::words::Word;
 
 /// Maximum number of claims in a trust rule.
 const MAX_CLAIMS: usize = 20;
@@ -89,15 +90,15 @@ impl TrustRule {
     /// # Errors
     /// Fails if a name or value is invalid, or if the rule would admit every token of its provider.
     pub fn check(&self) -> Result<(), Refusal> {
-        check_name("provider", &self.provider)?;
+        check_name(Word::PROVIDER, &self.provider)?;
         if self.claims.keys().all(|name| COMMON_CLAIMS.contains(&name.trim_start_matches('/'))) {
             return Err(OidcRefusal::NoClaims.into());
         }
 
-        check_range("claims", self.claims.len() as u64, 1, MAX_CLAIMS as u64)?;
+        check_range(Word::CLAIMS, self.claims.len() as u64, 1, MAX_CLAIMS as u64)?;
         for (name, value) in &self.claims {
-            check_claim("claim", name)?;
-            check_claim("claim value", value)?;
+            check_claim(Word::CLAIM, Word::LENGTH_OF_CLAIM, name)?;
+            check_claim(Word::CLAIM_VALUE, Word::LENGTH_OF_CLAIM_VALUE, value)?;
         }
         Ok(())
     }
@@ -127,7 +128,7 @@ pub(super) fn set(
     if owner::owned_by(state, user).next().is_some() {
         check_within_own(state, &intent.actor, &[Right::View])?;
     }
-    check_count("trust rules", &oidc.trust, user, rules.len())?;
+    check_count(Word::TRUST_RULES, &oidc.trust, user, rules.len())?;
     rules.iter().try_for_each(TrustRule::check)?;
 
     let before = oidc.rules_of(user);

@@ -9,7 +9,6 @@ use super::holds::Amount;
 use super::plan::{Offers, Planner, Stage};
 use crate::domain::license::program::of_type;
 use crate::domain::license::{License, LicenseStatus};
-use crate::domain::rules::Rules;
 use crate::domain::seat::{Session, proofs};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};

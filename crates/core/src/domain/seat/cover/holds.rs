@@ -7,6 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Entry;
 use crate::domain::license::LicenseId;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
@@ -144,5 +145,13 @@ impl Holds {
             self.ended.remove(&key);
             self.add(key.1, hold);
         }
+    }
+
+    /// Returns what a checkpoint stores.
+    pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
+        // The ignored fields are rebuilt.
+        let Holds { active, ended, used: _, deadlines: _ } = self;
+        let active = active.iter().map(|(key, hold)| Entry::Active(key.clone(), hold.clone()));
+        active.chain(ended.iter().map(|((_, key), hold)| Entry::Ended(key.clone(), hold.clone())))
     }
 }

@@ -32,7 +32,6 @@ use crate::domain::license::program::of_type;
 use crate::domain::license::{License, LicenseId, LicenseStatus};
 use crate::domain::name::{Map, Name};
 use crate::domain::refusal::Refusal;
-use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
@@ -63,10 +62,8 @@ impl Covers {
     }
 
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
-        let stages = self.stages.iter().map(|(id, stages)| Entry::Stages(*id, stages.clone()));
-        let active = self.holds.active.iter().map(|(key, hold)| Entry::Active(key.clone(), hold.clone()));
-        let ended = self.holds.ended.iter().map(|((_, key), hold)| Entry::Ended(key.clone(), hold.clone()));
-        stages.chain(active).chain(ended)
+        let Covers { stages, holds } = self;
+        stages.iter().map(|(id, stages)| Entry::Stages(*id, stages.clone())).chain(holds.entries())
     }
 
     pub(in crate::domain) fn load(&mut self, entries: Vec<Entry>) {

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use super::offer::{self, Class, Key, Place, Standing};
 use super::{legacy, limits, turns};
 use crate::domain::name::{Map, Name, Set};
-use crate::domain::rules::Rules;
 use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::Seats;
 use crate::domain::seat::{QueueEntry, Session, apply, bound_queue};

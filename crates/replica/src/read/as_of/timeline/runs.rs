@@ -21,7 +21,7 @@ impl Replica {
             Replica::InMemory(in_memory) => time_changes(&in_memory.as_of, Arc::clone(in_memory), query).await?,
             Replica::Cluster(cluster) => {
                 let shared = cluster.readable()?;
-                time_changes(&shared.as_of, Arc::clone(&shared.journal), query).await?
+                time_changes(&shared.as_of, Arc::clone(&shared.storage.journal), query).await?
             }
         };
 
@@ -50,6 +50,6 @@ async fn time_changes(as_of: &AsOf, archive: Arc<impl Archive>, query: Query) ->
         Ok(timeline.set_at.iter().rev().map(|set| set.seq).collect())
     };
 
-    let positions = host::spawn_blocking(search).await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
-    positions.map_err(|error| Unavailable::NotServing(error.to_string()))
+    let positions = host::spawn_blocking(search).await.map_err(|error| Unavailable::Internal(error.to_string()))?;
+    positions.map_err(|error| Unavailable::Internal(error.to_string()))
 }
