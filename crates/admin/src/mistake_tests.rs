@@ -26,6 +26,7 @@ const REPLACE_NO_LIST: &[&str] = &[
     "cluster restore hosts",
     "cluster ticket hosts",
     "config apply prune",
+    "license accept-expiry ids",
     "license add files",
     "license add instead_of",
     "license issue from",
