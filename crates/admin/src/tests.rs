@@ -265,6 +265,7 @@ fn expanded(page: String) -> String {
 fn filled_in(word: &str) -> String {
     let value = match word {
         "DAYS" | "ID" | "SEQ" => "1",
+        "DAY" => "2026-01-31",
         "DURATION" => "2d",
         "SIZE" => "20GB",
         other => other,
