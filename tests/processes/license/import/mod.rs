@@ -129,7 +129,7 @@ fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
         show().succeeds().does_not_print("Expiry accepted by");
 
         let list = cluster.command("license accept-expiry -o csv").arg("Web logs,Web logs").run();
-        list.succeeds().prints(",Web logs,2090-01-01T");
+        list.succeeds().prints(r#""Web logs","2090-01-01T"#);
     }
 }
 
