@@ -2,7 +2,7 @@
 //!
 //! For each [`Allowance`] that a license grants, the amount of all licenses just before its end is compared with the
 //! amount at its end. For example, licenses A and B grant 10 and 5 seats, so the expiry of A is a loss from 15 to 5. If
-//! a renewal of 10 seats starts when A ends, or up to a day earlier, there is no loss. If it starts a week later, the loss
+//! a renewal of 10 seats starts when A ends, or up to a day earlier, nothing is lost. If it starts a week later, the loss
 //! is shown until then.
 //!
 //! A renewal that starts a month early looks exactly like a further purchase, so the end of that overlap is a loss too.
