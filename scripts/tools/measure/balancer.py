@@ -80,6 +80,13 @@ def in_namespaces(text: str) -> str:
     return text.replace(SAMPLE_IP_PREFIX, f"{SUBNET}.")
 
 
+def with_automatic_sni(text: str) -> str:
+    """Makes an older HAProxy choose the TLS server name as 3.3 would with this configuration."""
+    if re.search(r"^ *default-server .*no-sni-auto", text, re.MULTILINE):
+        return text
+    return text.replace("\nbackend nodes", f"\nbackend nodes\n    {AUTOMATIC_SNI}")
+
+
 def configuration(folder: Path, port: int, cluster: Cluster[Any]) -> Path:
     """Saves the sample for a cluster on loopback. The balancer borrows a node's certificate."""
     text = on_loopback(SAMPLE.read_text(encoding="utf-8"), port, [node.api for node in cluster.members])
@@ -105,10 +112,11 @@ class Site:
         return [self.cluster.binary, "--addr", url, "--ca", self.both_cas, "--token-file", self.cluster.token_file, *arguments]
 
     @contextlib.contextmanager
-    def haproxy(self, text: str, certificate_days: int = 30) -> Iterator[None]:
+    def haproxy(self, text: str, certificate_days: int = 30) -> Iterator[Daemon]:
         home = self.cluster.home
         certificate = self.company.issue(BALANCER_NAME, certificate_days)
         file = write_configuration(home, self.cluster, in_namespaces(text), certificate)
+        file.with_suffix(".log").unlink(missing_ok=True)
         own_hosts = [host for machine in self.cluster.members for host in (machine.ip, machine.host)]
         with start_haproxy(file, own_hosts, self.haproxy_command) as daemon:
 
@@ -117,7 +125,7 @@ class Site:
                 return self.send("GET", "/readyz")
 
             wait_until("HAProxy responds", response, ignore=(NoResponse,))
-            yield
+            yield daemon
 
     @contextlib.contextmanager
     def job(self, url: str, seat_type: str) -> Iterator[Daemon]:
@@ -271,21 +279,28 @@ def print_table(results: dict[str, list[Outcome]], apis: list[str]) -> None:
 
 def check_names(site: Site, text: str) -> None:
     """Checks that HAProxy verifies each node by the name in its `server` line, whichever name the client has used."""
-    cases = [
-        ("the sample", text, 200),
-        ("the request's host as the default name", text.replace("\nbackend nodes", f"\nbackend nodes\n    {AUTOMATIC_SNI}"), 200),
-        ("host names as addresses", re.sub(r"server (n\d) \S+", r"server \1 ipv4@\1.example:8089", text), 200),
-        ("localhost as the nodes' name", re.sub(r"n\d\.example", "localhost", text), 200),
-        ("a name that the certificates lack", re.sub(r"n\d\.example", "other.example", text), 503),
-        ("another CA", text.replace("/etc/haproxy/ca.pem", str(site.company.certificate)), 503),
+    nodes = {"n1", "n2", "n3"}
+    cases: list[tuple[str, str, set[str]]] = [
+        ("the sample", with_automatic_sni(text), set()),
+        ("`sni` as in the sample of 0.10", re.sub(r"verifyhost (\S+)", r"verifyhost \1 sni str(\1)", text), set()),
+        ("host names as addresses", re.sub(r"server (n\d) \S+", r"server \1 ipv4@\1.example:8089", text), set()),
+        ("localhost as the nodes' name", re.sub(r"n\d\.example", "localhost", text), set()),
+        # Whichever name in a line is wrong, the health checks must notice it.
+        ("a wrong name at the end of one line", "n1.example".join(text.rsplit("n2.example", 1)), {"n2"}),
+        ("a name that the certificates lack", re.sub(r"n\d\.example", "other.example", text), nodes),
+        ("another CA", text.replace("/etc/haproxy/ca.pem", str(site.company.certificate)), nodes),
     ]
-    for name, variant, expected in cases:
-        with site.haproxy(variant):
+    for name, variant, rejected in cases:
+        with site.haproxy(variant) as haproxy:
             # Requests and health checks verify a node separately, so ask both before and after the first checks.
             statuses = {site.send("GET", "/_license").status for _ in site.cluster.members}
             time.sleep(SETTLE_SECONDS)
             statuses |= {site.send("GET", "/_license").status for _ in site.cluster.members}
-            expect_equal(statuses, {expected}, f"the statuses with {name}", show=True)
+            expect_equal(statuses, {503 if rejected == nodes else 200}, f"the statuses with {name}", show=True)
+
+            # The manual tells the operator to look for these lines.
+            down = set(re.findall(r"Server nodes/(\w+) is DOWN", haproxy.log_tail(100)))
+            expect_equal(down, rejected, f"the servers that HAProxy logs as down with {name}", show=True)
 
 
 def check_monitoring(site: Site, text: str) -> None:
