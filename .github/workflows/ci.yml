@@ -170,7 +170,7 @@ jobs:
       - name: Check that the tag matches the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: git config --global --add safe.directory "$PWD"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none, generate-run-shell: false }
       - run: scripts/package ${{ matrix.flag }} target/package
       - uses: actions/upload-artifact@v7
@@ -189,7 +189,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with: { micromamba-binary-path: /usr/local/bin/micromamba, init-shell: none, generate-run-shell: false }
       - uses: actions/download-artifact@v7
       - run: scripts/soak portable --packages quartermaster-*-amd64 --clients quartermaster-*-client

@@ -18,7 +18,7 @@ runs:
         key: ${{ inputs.cache }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'scripts/setup', 'crates/rocksdb/rocksdb.mk') }}
         restore-keys: ${{ inputs.cache }}-${{ runner.arch }}-
     # The scripts use micromamba to fetch Helm, Kubernetes and cargo-deny.
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
