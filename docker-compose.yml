@@ -96,6 +96,8 @@ services:
   demo:
     <<: *service
     build: { context: ., target: demo, args: *build }
+    # Without buildx, Compose would otherwise build both images at once, and compile everything twice.
+    depends_on: [n1]
     image: quartermaster-demo:local
     pull_policy: never
     read_only: true

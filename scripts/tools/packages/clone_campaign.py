@@ -4,6 +4,7 @@ Needs root and Debian's mirror, but no image registry. QM_PROFILE selects the bu
 """
 
 import argparse
+import json
 import os
 import re
 import time
@@ -53,14 +54,12 @@ def campaign(folder: Path) -> None:
     clone = folder / "clone"
     # Git converts line endings by default on Windows.
     system("sh", "-c", 'umask 077; git clone --quiet --config core.autocrlf=true "$0" "$1"', ROOT, clone)
-    os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml"
-    # Without BuildKit, images that are built at the same time share no layer. Compose 1 builds one at a time anyway.
-    if not compose("version", "--short").startswith("1."):
-        os.environ["COMPOSE_PARALLEL_LIMIT"] = "1"
+    # Compose 1 shuffles the services when it merges files, and would pull the image for n2 before it has built it for n1.
+    order = {"services": {node: {"depends_on": ["n1"]} for node in ("n2", "n3")}}
+    (folder / "order.yml").write_text(json.dumps(order), encoding="utf-8")
+    os.environ["COMPOSE_FILE"] = f"{clone}/docker-compose.yml:{folder}/override.yml:{folder}/order.yml"
     began = time.monotonic()
-    # With an override file, Compose 1 may try to pull the image for n2 before it has built it for n1.
-    compose("build", "n1", show=True)
-    compose("up", "--detach", show=True)
+    compose("up", "--build", "--detach", show=True)
     say(f"`docker compose up` took {time.monotonic() - began:.0f} s")
     stack.wait_until_serving()
     wait_until("the log shows the password", lambda: "sign in as" in compose("logs", "demo"), STEP_SECONDS)
