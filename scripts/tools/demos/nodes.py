@@ -1,5 +1,6 @@
 """The demo's nodes: their ports, and killing the leader. `scripts/tool demos.nodes DIR` is the demo's `kill-leader`."""
 
+import os
 import signal
 import socket
 import sys
@@ -10,6 +11,8 @@ from testkit.legacy import local
 
 README_PORTS = [(8089, 8091), (8189, 8191), (8289, 8291)]
 """The ports of each node's API and metrics in the README's example."""
+PORTS_VARIABLE = "QM_DEMO_PORTS"
+"""Lets a test supply ports that it has reserved: those of the API, the peers and the metrics, for each node in turn."""
 
 
 def is_free(port: int) -> bool:
@@ -28,19 +31,32 @@ class ReadmeBuilder(local.Builder):  # type: ignore[misc]
 
     def plan(self) -> None:
         super().plan()
-        if not all(is_free(port) for ports in README_PORTS for port in ports):
-            return
+        if reserved := os.environ.get(PORTS_VARIABLE, "").split():
+            for index, node in enumerate(self.nodes):
+                api, peer, metrics = map(int, reserved[3 * index : 3 * index + 3])
+                node["peer"] = listen(node, "--peer-listen", peer)
+                serve_at(node, api, metrics)
+        elif all(is_free(port) for ports in README_PORTS for port in ports):
+            for node, (api, metrics) in zip(self.nodes, README_PORTS, strict=True):
+                serve_at(node, api, metrics)
 
-        for node, (api, metrics) in zip(self.nodes, README_PORTS, strict=True):
-            for name, flag, port in (("api", "--listen", api), ("metrics", "--metrics-listen", metrics)):
-                node[name] = f"http://127.0.0.1:{port}"
-                node["start"][node["start"].index(flag) + 1] = f"127.0.0.1:{port}"
+
+def serve_at(node: dict[str, Any], api: int, metrics: int) -> None:
+    node["api"] = f"http://{listen(node, '--listen', api)}"
+    node["metrics"] = f"http://{listen(node, '--metrics-listen', metrics)}"
+
+
+def listen(node: dict[str, Any], flag: str, port: int) -> str:
+    """Changes the port of a flag in the node's command line, and returns the new address."""
+    address = f"127.0.0.1:{port}"
+    node["start"][node["start"].index(flag) + 1] = address
+    return address
 
 
 def kill_leader(cluster: dict[str, Any]) -> dict[str, Any]:
     """Kills the first node while it is the leader, and returns it.
 
-    The README reads from the third node afterwards, so the first one is made the leader if it is not.
+    The README and the demo's requests use the third node afterwards, so the first one is made the leader if it is not.
     """
     for node in cluster["nodes"]:
         if not local.processes(node):
@@ -66,3 +82,4 @@ if __name__ == "__main__":
         kill_leader(local.load(sys.argv[1]))
     except Problem as problem:
         sys.exit(f"error: {problem}")
+    print("run ./restart to start it again")

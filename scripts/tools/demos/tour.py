@@ -3,6 +3,7 @@
 import shlex
 import shutil
 from contextlib import closing
+from pathlib import Path
 from typing import Any
 
 from testkit import ROOT
@@ -46,9 +47,11 @@ class Tour:
             *([f"ON {node['name']}", *results] for node, results in zip(others, survivors, strict=True)),
         ]
         padded = [[cell.ljust(max(map(len, column))) for cell in column] for column in columns]
-        print("", *("  ".join(row).rstrip() for row in zip(*padded, strict=True)), "", sep="\n", flush=True)
+        table = "\n".join("  ".join(row).rstrip() for row in zip(*padded, strict=True))
+        print(f"\n{table}\n", flush=True)
         for node, results in zip(others, survivors, strict=True):
             expect_equal(results, written, f"the results on {node['name']}")
+        expect(table in (ROOT / "README.md").read_text(encoding="utf-8"), "the README shows this table")
 
         local.wait_ready(first, local.start(first))
         local.wait_alike(self.cluster)
@@ -68,7 +71,7 @@ class Tour:
         return [example.read(node["api"], self.admin) for example in self.examples]
 
     def show(self) -> None:
-        """Writes the files that the README's example uses, and prints the addresses and the things to try."""
+        """Writes the files that the README's example uses, and prints the things to try and the addresses."""
         folder = shlex.quote(str(self.sample.folder))
         binary = shlex.quote(self.sample.builder.binary)
         scripts = shlex.quote(str(ROOT / "scripts"))
@@ -76,37 +79,40 @@ class Tour:
         self.write_script("restart", f"QUARTERMASTER_BIN={binary} exec {scripts}/cluster up --dir {folder}")
         shutil.copyfile(ROOT / "examples/sample-splunk.license", self.sample.folder / "splunk.license")
 
-        first = self.nodes[0]["api"]
+        # ./kill-leader always kills the first node.
+        survivor = self.nodes[-1]["api"]
         user = self.admin["username"]
         addresses = ",".join(node["api"] for node in self.nodes)
         lines = [
             "",
-            "Three nodes are running. The slaves live-01 to live-06 are real agents, and the rest is sample data.",
-            *(f"  {node['name']}  {node['api']}   metrics {node['metrics']}/metrics" for node in self.nodes),
+            f"Console: {survivor}/ui/   user {user}   password {self.admin['password']}",
+            "  Who used up the quota? On Today, open the pool web.",
+            f"  Renew the license that expires: open it on Today, press Renew, and choose {self.sample.renewal}",
+            "",
+            "To follow the README, paste this into another terminal:",
+            f"  cd {folder}",
+            f"  {alias(self.sample.builder.binary)}",
+            f"  {binary} login --user {user} --password-file admin.password \\",
+            f"    --addr {addresses}",
             *self.port_notice(),
+            "",
+            "Then write through each vendor's API, and read the result. This also works after ./kill-leader.",
+        ]
+        for example in self.examples:
+            lines += [f"{example.product}: {example.purpose}", *(f"  {line}" for line in example.curl(survivor, self.admin))]
+        lines += [
+            "",
+            "To change a body, edit its .claims file and sign it again. The format elastic needs issuer/rsa.pem.",
+            "  quartermaster license sign --format redis --key issuer/ed25519.pem \\",
+            "    --claims redis.claims --request-body --out redis.body",
             "",
             "Licenses in use:",
             *(f"  {vendor:8} {text}" for vendor, text in self.licenses_in_use().items()),
             "",
-            "A write through each vendor's API, for any node:",
-        ]
-        for example in self.examples:
-            lines += [f"  {line}" for line in example.curl(first, self.admin)]
-        lines += [
-            "",
-            "For the README's example, paste this into another terminal. ./restart then undoes ./kill-leader.",
-            f"  cd {folder}",
-            f"  alias quartermaster={shlex.quote(binary)}",
-            f"  {binary} login --user {user} --password-file admin.password \\",
-            f"    --addr {addresses}",
-            "",
-            "To change a body, edit its .claims file there and sign it again. The format elastic needs issuer/rsa.pem.",
-            "  quartermaster license sign --format redis --key issuer/ed25519.pem \\",
-            "    --claims redis.claims --request-body --out redis.body",
-            "",
-            f"Console: {self.nodes[-1]['api']}/ui/   user {user}   password {self.admin['password']}",
-            "  Who used up the quota? On Today, open the pool web.",
-            f"  Renew the license that expires: open it on Today, press Renew, and choose {self.sample.renewal}",
+            "Three nodes are running. The slaves live-01 to live-06 are real agents, and the rest is sample data.",
+            *(f"  {node['name']}  {node['api']}   metrics {node['metrics']}/metrics" for node in self.nodes),
+            f"The cluster's time zone is {self.sample.fleet.zone}, so its date may differ from yours. It is mid-afternoon there,",
+            "which means that today already has usage, and does not end while you look around.",
             "",
             "The slaves go on reporting. Ctrl-C stops everything.",
         ]
@@ -122,4 +128,13 @@ class Tour:
             return []
 
         ports = ", ".join(f"{api} and {metrics}" for api, metrics in README_PORTS)
-        return [f"One of the README's ports is in use. In its example, use these in place of {ports}."]
+        return [f"The README's ports are not available. In place of {ports}, use those of n1 to n3 below."]
+
+
+def alias(binary: str) -> str:
+    return f"alias quartermaster={shlex.quote(shlex.quote(str(Path(binary).absolute())))}"
+
+
+def show_next_step(binary: str) -> None:
+    """Prints the alias again, because the tutorial starts in the demo's own terminal, which does not have it yet."""
+    print(f"\nTo continue with docs/tutorial.md, paste this into both of its terminals:\n  {alias(binary)}")

@@ -1,5 +1,6 @@
 //! Runs the commands of the README, the tutorial, the guides and the operations pages, and checks their output.
 
+mod demo;
 mod procedures;
 mod steps;
 mod terminal;
@@ -10,11 +11,8 @@ use std::fs;
 use std::path::Path;
 
 use quartermaster_testkit::{client_library, require};
-use serde_json::json;
 use steps::Step;
-use terminal::{KILL_LEADER, Terminal};
-
-use crate::harness::Cluster;
+use terminal::Terminal;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// Pages show the usage of one day, so they must not run at midnight.
@@ -114,45 +112,4 @@ fn the_tutorial_works_as_it_is_written() {
     require!(Faketime);
 
     Terminal::with_dev_node(NOON).follow(&steps_of("docs/tutorial.md"));
-}
-
-fn kills_leader(step: &Step) -> bool {
-    matches!(step, Step::Typed { command, .. } if command == KILL_LEADER)
-}
-
-#[test]
-fn the_example_in_the_readme_survives_the_loss_of_the_leader() {
-    require!(Program("curl"));
-
-    let steps = steps_of("README.md");
-    let kill = steps.iter().position(kills_leader).expect("the example does not kill the leader");
-    let Step::Typed { command, shown } = &steps[kill + 1] else { panic!("expected a command") };
-    assert!(command.contains("127.0.0.1:8289") && !shown.is_empty(), "{command}");
-
-    let mut terminal = Terminal::new(Cluster::start(3));
-    terminal.prepare_like_demo();
-    terminal.follow(&steps);
-}
-
-#[test]
-fn the_example_in_the_readme_leaves_nothing_that_needs_attention() {
-    require!(Faketime, Program("curl"));
-
-    // Just after midnight, the forecast extends any usage over the longest time.
-    let mut terminal = Terminal::with_dev_node(0);
-    let mut steps = steps_of("README.md");
-    steps.retain(|step| !kills_leader(step));
-    terminal.prepare_like_demo();
-    terminal.follow(&steps);
-    // The example has no backup, and `status` asks for the first one.
-    terminal.run("quartermaster backup save first.backup").succeeds();
-
-    let status = terminal.run("quartermaster status -o json").succeeds().json();
-    // The forecast lists every expiry, however distant, but no quota may run out.
-    let forecast = status["forecast"].as_array().unwrap();
-    let subjects: Vec<_> = forecast.iter().map(|item| [&item["kind"], &item["name"]]).collect();
-    assert_eq!(json!(subjects), json!([["license", "Web logs"]]));
-    // The free space of this machine's disk does not depend on the example.
-    let items = status["attention"].as_array().unwrap();
-    assert!(items.iter().all(|item| item["kind"] == "disk_nearly_full"), "{items:?}");
 }

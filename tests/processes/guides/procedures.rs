@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster_testkit::{Command, assert_contains, wait_for};
+use quartermaster_testkit::{Command, assert_contains, require, wait_for};
+use serde_json::{Value, json};
 
 use super::read;
 use crate::harness::node::BINARY;
@@ -105,6 +106,47 @@ fn testing_a_backup_changes_neither_the_running_cluster_nor_its_context() {
     assert_eq!(contexts(), contexts_before);
     cluster.anonymous("whoami").run().succeeds().prints(ADMIN);
     cluster.anonymous("status").run().succeeds().does_not_print("Restored");
+}
+
+#[test]
+fn the_requests_in_the_reference_on_reporting_are_counted() {
+    require!(Faketime, Program("curl"));
+    let page = "docs/reference/reporting.md";
+
+    let mut cluster = Cluster::dev();
+    cluster.set_clock_offset("+0d");
+    let password = cluster.start_dev();
+    cluster.run("pool create web --quota 1GB --slave idx7").succeeds();
+    let api = format!("-sSf -u '{ADMIN}:{password}' {}/api/v1", cluster.nodes[0].url());
+    let curl = |command: &str| Command::shell(command).run().succeeds().json();
+    let post = |route: &str, body: &str| curl(&format!("curl {api}/{route} --json '{body}'"));
+    let headroom = r#"{"slaves": ["web-7"]}"#;
+    assert_contains(&read(page), headroom);
+
+    let request = block(page, "curl").replace("--cacert ca.pem -u idx7 https://n1.example:8089/api/v1", &api);
+    assert!(!request.contains("https://"), "the test has no stand-in for an address in: {request}");
+    let shown: Value = serde_json::from_str(&block(page, r#"{"results""#)).unwrap();
+    assert_eq!(curl(&request)["results"], shown["results"]);
+
+    // The slave of the late report goes offline, and is removed.
+    cluster.run("usage report --slave web-1 --sequence 17 --bytes 1").succeeds();
+    let offline_from = post("headroom", headroom)["now"].clone();
+    cluster.set_clock_offset("+2d");
+    wait_for("the day has closed", || cluster.run("slave forget web-1 --yes").into_result());
+    cluster.set_clock_offset("+10d");
+    let unsent_at = wait_for("the day is final", || {
+        let late_usage = post("headroom", headroom)["late_usage"].clone();
+        let is_final = late_usage["final_before"].as_str() > offline_from.as_str();
+        if is_final { Ok(late_usage["unsent_at"].clone()) } else { Err(late_usage.to_string()) }
+    });
+
+    let mut late: Value = serde_json::from_str(&block(page, "unsent_at")).unwrap();
+    *late.pointer_mut("/reports/0/report/time").unwrap() = offline_from;
+    for (unsent_at, expected) in [(Value::Null, json!(["refused", "forgotten"])), (unsent_at, json!(["late", null]))] {
+        *late.pointer_mut("/reports/0/unsent_at").unwrap() = unsent_at;
+        let result = &post("usage/late", &late.to_string())["results"][0];
+        assert_eq!(json!([result["status"], result["reason"]]), expected);
+    }
 }
 
 #[test]

@@ -9,27 +9,25 @@ use rustix::process::{Pid, kill_process_group};
 
 use super::steps::Step;
 use crate::harness::Cluster;
-use crate::harness::node::{BINARY, Node};
+use crate::harness::node::BINARY;
 
 /// The addresses by which the pages refer to the nodes.
-const API_ADDRESSES: [&str; 3] = ["127.0.0.1:8089", "127.0.0.1:8189", "127.0.0.1:8289"];
-const METRICS_ADDRESSES: [&str; 3] = ["127.0.0.1:8091", "127.0.0.1:8191", "127.0.0.1:8291"];
-
-/// The demo's script that kills the first node while it leads. The harness must know about every kill, so the terminal
-/// does this itself.
-pub(super) const KILL_LEADER: &str = "./kill-leader";
+pub(super) const API_ADDRESSES: [&str; 3] = ["127.0.0.1:8089", "127.0.0.1:8189", "127.0.0.1:8289"];
+pub(super) const METRICS_ADDRESSES: [&str; 3] = ["127.0.0.1:8091", "127.0.0.1:8191", "127.0.0.1:8291"];
 
 pub(super) struct Terminal {
     background: Vec<Process>,
     cluster: Cluster,
     clock_offset: Option<String>,
+    /// Lines that the reader has pasted to get the command `quartermaster`. Without them, it is on the `PATH`.
+    pasted: Option<String>,
 }
 
 impl Terminal {
     pub(super) fn new(cluster: Cluster) -> Terminal {
         fs::create_dir_all(cluster.path("work/bin")).expect("cannot create the working directory");
         fs::create_dir_all(cluster.path("home")).expect("cannot create the home directory");
-        Terminal { background: Vec::new(), cluster, clock_offset: None }
+        Terminal { background: Vec::new(), cluster, clock_offset: None, pasted: None }
     }
 
     /// Starts a dev node whose clock is in this hour of the day.
@@ -45,29 +43,19 @@ impl Terminal {
         terminal
     }
 
-    /// Provides what the README expects of the demo: its files, a quota, and a login with every address.
-    pub(super) fn prepare_like_demo(&self) {
-        fs::copy(&self.cluster.password_file, self.cluster.path("work/admin.password"))
-            .expect("cannot copy the password");
-        self.write("splunk.license", include_str!("../../../examples/sample-splunk.license"));
-        self.cluster.run("license issue --quota 100GB").succeeds();
-
-        let urls: Vec<String> = self.cluster.nodes.iter().map(Node::url).collect();
-        self.run(&format!("quartermaster login --addr {} --user admin", urls.join(","))).succeeds();
+    pub(super) fn cluster(&self) -> &Cluster {
+        &self.cluster
     }
 
-    fn kill_leader(&mut self) {
-        if self.cluster.leader() != 0 {
-            self.cluster.run("cluster transfer n1").succeeds();
-        }
-        self.cluster.nodes[0].kill();
+    /// Repeats these lines before each later command, because every command has its own shell.
+    pub(super) fn paste(&mut self, lines: &[String]) {
+        self.pasted = Some(lines.join("\n"));
     }
 
     pub(super) fn follow(&mut self, steps: &[Step]) {
         let mut last_output = String::new();
         for step in steps {
             match step {
-                Step::Typed { command, .. } if command == KILL_LEADER => self.kill_leader(),
                 Step::Typed { command, shown } => {
                     let seq = last_output.lines().last().and_then(|line| line.split(' ').next()).unwrap_or_default();
                     let output = self.run(&command.replace("SEQ", seq));
@@ -94,16 +82,22 @@ impl Terminal {
         self.shell(Command::new("sh"), script).run()
     }
 
-    fn shell(&self, shell: Command, script: &str) -> Command {
+    pub(super) fn shell(&self, shell: Command, script: &str) -> Command {
         let mut script = self.with_real_addresses(script);
-        if script.contains(" login ") {
+        if script.contains(" login ") && !script.contains("--password-file admin.password") {
             let flags = format!("--user admin --password-file '{}'", self.cluster.password_file.display());
             script = script.replace("--user admin", &flags);
         }
 
         let work = self.cluster.path("work");
-        let programs = Path::new(BINARY).parent().expect("a directory").display();
-        let path = format!("{}/bin:{programs}:{}", work.display(), std::env::var("PATH").expect("a PATH"));
+        let mut path = std::env::var("PATH").expect("a PATH");
+        if let Some(pasted) = &self.pasted {
+            script = format!("{pasted}\n{script}");
+        } else {
+            let programs = Path::new(BINARY).parent().expect("a directory").display();
+            path = format!("{}/bin:{programs}:{path}", work.display());
+        }
+
         let shell = shell.arg("-c").arg(format!("exec 2>&1; {script}")).env("PATH", path);
         let shell = self.cluster.in_folder(shell).current_dir(work);
         match &self.clock_offset {
