@@ -22,9 +22,14 @@ fn refusal(status: u16) -> Reaction {
 
 /// Runs the check against a mock, because a real node also warns about the disk of the machine that runs the test.
 fn check_mock(attention: Reaction, options: &str) -> Output {
+    check_version(env!("CARGO_PKG_VERSION"), attention, options)
+}
+
+fn check_version(version: &str, attention: Reaction, options: &str) -> Output {
+    let members = vec![types::Member { version: Some(version.to_owned()), ..types::Member::default() }];
     let ok = |body: Value| Reaction::respond(200, body.to_string());
     let node = MockServer::scripted([
-        ok(json!(types::Cluster { leader: Some(1), ..types::Cluster::default() })),
+        ok(json!(types::Cluster { leader: Some(1), members, ..types::Cluster::default() })),
         attention,
         // Without the settings, times are shown in UTC.
         refusal(403),
@@ -76,6 +81,32 @@ fn ignored_items_are_counted_and_hide_no_others() {
     let result = check("--ignore license_expired -o json").exits(1).json();
     assert_eq!(result["counts"]["ignored"], 2);
     assert_eq!(result["attention"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn an_unknown_kind_is_named_below_an_unchanged_summary() {
+    let item = json!({"severity": "WARN", "topic": "pool", "kind": "new", "text": "a", "next_step": ""});
+    let check = |version: &str, options: &str| {
+        check_version(version, Reaction::respond(200, json!({"items": [item]}).to_string()), options)
+    };
+
+    let current = env!("CARGO_PKG_VERSION");
+    let mistyped = check(current, "--ignore no_seats_free:a --ignore no_seats_free:b");
+    assert_eq!(summary(&mistyped, 1), summary(&check(current, ""), 1));
+    assert!(mistyped.stdout().lines().nth(1).unwrap().contains("unknown kind no_seats_free"));
+    assert_eq!((mistyped.stdout().matches("no_seats_free").count(), mistyped.stderr().as_str()), (1, ""));
+
+    for (version, kind, unknown) in [
+        (current, "no_seats_free", json!(["no_seats_free"])),
+        ("0.9.0", "no_seats_free", json!(["no_seats_free"])),
+        ("99.0.0", "no_seats_free", json!([])),
+        (current, "no_seat_free", json!([])),
+        (current, "orphan_slave", json!([])),
+        (current, "new:other", json!([])),
+    ] {
+        let result = check(version, &format!("--ignore {kind} -o json")).exits(1).json();
+        assert_eq!(result["unknown_kinds"], unknown, "{version} {kind}");
+    }
 }
 
 #[test]

@@ -224,7 +224,8 @@ fn a_missing_backup_folder_fails_the_backup_and_not_the_node() {
         });
     };
     ended(&cluster, "last");
-    cluster.run("status").succeeds().prints(&format!("the last backup failed: {}: No such file", folder.display()));
+    let failure = format!("the last backup failed on node n1: {}: No such file", folder.display());
+    cluster.run("status").succeeds().prints(&failure).prints("backup_folder is mounted");
     assert!(
         cluster.nodes[0].log_text().contains("backup_folder is not a directory") && !cluster.path("share").exists()
     );

@@ -3,11 +3,14 @@
 //! A monitoring system reads only the exit code and standard output, whose first line is the summary. Every failure is
 //! therefore reported there as `UNKNOWN`, instead of with the usual exit codes.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
-use quartermaster_client::types::{Attention, AttentionItem, Page, Settings, Severity, Slave, Timestamp, Topic};
+use quartermaster_client::types::{
+    Attention, AttentionItem, Cluster, Page, Settings, Severity, Slave, Timestamp, Topic,
+};
 use quartermaster_client::{Client, Request};
 use quartermaster_core::projection::status::silence::MIN_SILENCE_MS;
 use quartermaster_presentation::health::{self, has_leader};
@@ -90,6 +93,8 @@ struct Answer {
     /// The number of those that have been silent for longer than a nightly script is between its runs.
     stopped_slaves: u64,
     now: Timestamp,
+    /// True if a node is newer than this program, and so may have other kinds of items.
+    has_newer_node: bool,
 }
 
 #[derive(Default, Serialize)]
@@ -123,6 +128,7 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
         Err(failure) => return report_failure(out, &failure),
     };
 
+    let unknown_kinds = unknown_kinds(ignore, &answer);
     let is_note = |item: &AttentionItem| !matches!(item.severity, Severity::Error | Severity::Warn);
     let is_ignored = |item: &mut AttentionItem| !is_note(item) && ignore.iter().any(|selector| selector.matches(item));
     let ignored = answer.items.extract_if(.., is_ignored).map(|item| item.summarizes.unwrap_or(1)).sum();
@@ -143,9 +149,31 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
     }
 
     let (listed, omitted) = items.split_at(if lists_all { items.len() } else { items.len().min(MAX_LISTED) });
-    let mut lines = attention_lines(listed, answer.now, true);
+    // These lines come before the items, because monitoring systems truncate long output.
+    let note = |kind: &&str| {
+        ("Note", format!("--ignore has no effect for the unknown kind {kind}; -o json shows each item's kind"))
+    };
+    let mut lines: Vec<_> = unknown_kinds.iter().map(note).collect();
+    lines.extend(attention_lines(listed, answer.now, true));
     lines.extend(omitted_lines(omitted.iter().map(|item| item.summarizes.unwrap_or(1)).sum()));
-    report(out, counts.state(), &summary, &format_lines(lines), json!({"counts": counts, "attention": items}))
+    let fields = json!({"counts": counts, "attention": items, "unknown_kinds": unknown_kinds});
+    report(out, counts.state(), &summary, &format_lines(lines), fields)
+}
+
+/// Returns the kinds in `--ignore` that no node of the cluster can report, and that are therefore mistyped.
+fn unknown_kinds<'a>(ignore: &'a [Selector], answer: &Answer) -> BTreeSet<&'a str> {
+    if answer.has_newer_node {
+        return BTreeSet::new();
+    }
+
+    let is_known = |kind: &str| health::is_known_kind(kind) || answer.items.iter().any(|item| item.kind == kind);
+    ignore.iter().map(|selector| selector.kind.as_str()).filter(|kind| !is_known(kind)).collect()
+}
+
+fn has_newer_node(cluster: &Cluster) -> bool {
+    let numbers = |version: &str| version.split(['.', '-']).map_while(|part| part.parse().ok()).collect::<Vec<u64>>();
+    let mut versions = cluster.members.iter().filter_map(|member| member.version.as_deref());
+    versions.any(|version| numbers(version) > numbers(env!("CARGO_PKG_VERSION")))
 }
 
 fn report_failure(out: Output, failure: &Failure) -> ExitCode {
@@ -230,7 +258,7 @@ async fn ask(options: &ClientOptions) -> Result<Answer, Failure> {
             stopped_slaves = count_silent(&client, Some(MIN_SILENCE_MS)).await?.unwrap_or(0);
         }
     }
-    Ok(Answer { items, silent_slaves, stopped_slaves, now: cluster.time })
+    Ok(Answer { items, silent_slaves, stopped_slaves, now: cluster.time, has_newer_node: has_newer_node(&cluster) })
 }
 
 /// Counts the silent slaves, which the attention items do not for long silences. A node before 0.11 ignores `for_ms`.
@@ -303,7 +331,13 @@ mod tests {
             (summary(Severity::Error, "license_expired"), State::Critical, "1 problem, 39 other items"),
             (summary(Severity::Error, "pool_violated_slave_count"), State::Critical, "40 problems"),
         ] {
-            let counts = Counts::of(&Answer { items: vec![item], silent_slaves: None, stopped_slaves: 0, now });
+            let counts = Counts::of(&Answer {
+                items: vec![item],
+                silent_slaves: None,
+                stopped_slaves: 0,
+                now,
+                has_newer_node: false,
+            });
             assert_eq!((counts.state(), counts.text(0).as_str()), (state, text));
         }
     }

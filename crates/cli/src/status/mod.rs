@@ -13,7 +13,7 @@ use quartermaster_client::types::{
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Advice as _, Digest, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, backup_error, has_leader, problems,
+    self, Advice as _, Digest, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, problems,
 };
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
@@ -363,8 +363,8 @@ fn backup(cluster: &Cluster) -> Option<String> {
         Some(good) => format!("{}, up to record {}", times::minutes(good.ended), good.seq),
         None => "none".to_owned(),
     };
-    Some(match backup_error(cluster) {
-        Some(error) => format!("{good}; the latest attempt failed: {error}"),
+    Some(match failed_backup(cluster) {
+        Some((_, failure)) => format!("{good}; the latest attempt {failure}"),
         None => good,
     })
 }
@@ -385,6 +385,6 @@ mod tests {
         let good = Some(Backup { seq: 7, ended: "2026-12-21T22:15:10.218Z".parse().unwrap(), ..Backup::default() });
         assert_eq!(line(good.clone(), good.clone()).unwrap(), "2026-12-21T22:15:10.218Z, up to record 7");
         let failed = line(Some(Backup { error: Some("disk full".into()), ..Backup::default() }), good).unwrap();
-        assert!(failed.contains("up to record 7") && failed.ends_with("failed: disk full"), "{failed}");
+        assert!(failed.contains("up to record 7") && failed.ends_with("failed on node 0: disk full"), "{failed}");
     }
 }

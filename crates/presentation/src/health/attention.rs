@@ -7,8 +7,8 @@ use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remed
 use quartermaster_types::duration::{self, DAY_MS};
 
 use super::{
-    REGAIN_MAJORITY, Voters, are_apart, backup_error, certificates, disk, furthest, is_catching_up, is_rejected,
-    next_upgrade_step, time_problem, why_not_working, working_voters,
+    REGAIN_MAJORITY, Voters, are_apart, certificates, disk, failed_backup, furthest, is_catching_up, is_known_kind,
+    is_rejected, next_upgrade_step, node_name, time_problem, why_not_working, working_voters,
 };
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
@@ -22,6 +22,7 @@ const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of t
 
 /// Creates an item without a next step.
 pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
+    debug_assert!(is_known_kind(kind), "add {kind} to KINDS, or `status --check --ignore` calls it unknown");
     AttentionItem {
         severity,
         kind: kind.to_owned(),
@@ -223,7 +224,7 @@ fn conflicts(cluster: &Cluster) -> Vec<Conflict> {
     let mut conflicts = Vec::new();
     for rejected in &cluster.rejected_nodes {
         let member = cluster.members.iter().find(|member| member.id == rejected.id);
-        let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
+        let name = node_name(cluster, rejected.id);
         let step = if member.is_some_and(|member| member.state_differs) { CHOOSE } else { RESTORE };
         let text = format!("node {name} is rejected: {}", rejected.reason);
         conflicts.push(Conflict { kind: "node_rejected", text, step });
@@ -307,16 +308,24 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
 }
 
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
+    if let Some((backup, failure)) = failed_backup(cluster) {
+        let item = warning("backup_failed", format!("the last backup {failure}"));
+        return Some(if backup.scheduled {
+            item.next("check that node's log, and that its backup_folder is mounted, writable and not full", "")
+        } else {
+            item.next("check that node's log, and create the backup again", "backup save FILE")
+        });
+    }
+
     let good = cluster.backups.as_ref()?.last_good.as_ref();
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
 
-    let item = match (backup_error(cluster), age) {
-        (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
-        (None, None) => warning("no_backup", "no backup has been created yet"),
-        (None, Some(ms)) if ms > MAX_BACKUP_AGE_DAYS * DAY_MS => {
+    let item = match age {
+        None => warning("no_backup", "no backup has been created yet"),
+        Some(ms) if ms > MAX_BACKUP_AGE_DAYS * DAY_MS => {
             warning("backup_old", format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
         }
-        (None, Some(_)) => return None,
+        Some(_) => return None,
     };
     Some(
         item.next("create a backup, and schedule regular backups in the settings", "backup save FILE")
@@ -346,6 +355,22 @@ mod tests {
         assert_eq!(kind(made(2), made(2)).as_deref(), Some("backup_old"));
         let failed = Some(Backup { error: Some("disk full".into()), ..Backup::default() });
         assert_eq!(kind(failed, made(9)).as_deref(), Some("backup_failed"));
+    }
+
+    #[test]
+    fn a_failed_backup_names_its_node_only_in_the_text() {
+        for (node, scheduled, name, advice) in
+            [(2, true, "n2", "backup_folder"), (7, true, "7", "backup_folder"), (2, false, "n2", "backup again")]
+        {
+            let last = Some(Backup { node, scheduled, error: Some("disk full".into()), ..Backup::default() });
+            let backups = Some(Backups { last, ..Backups::default() });
+            let members = vec![Member { id: 2, name: "n2".into(), ..Member::default() }];
+            let item = backup(&Cluster { backups, members, ..Cluster::default() }).unwrap();
+
+            assert_eq!(item.text, format!("the last backup failed on node {name}: disk full"));
+            assert!(item.next_step.contains(advice), "{item:?}");
+            assert_eq!((item.name, item.command.is_none()), (None, scheduled));
+        }
     }
 
     #[test]

@@ -8,13 +8,15 @@ mod certificates;
 mod command;
 mod disk;
 mod forecast;
+mod kinds;
 mod ranking;
 
 pub use attention::{Advice, attention, item, problems, quoted};
 pub use certificates::distrusts;
 pub use command::{ACCEPT_EXPIRY, option, with_name};
 pub use forecast::upcoming;
-use quartermaster_types::api::{Cluster, Member, MemberRole};
+pub use kinds::is_known_kind;
+use quartermaster_types::api::{Backup, Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
 pub use ranking::{Digest, MAX_PER_KIND, Row, is_urgent, sort};
@@ -119,10 +121,19 @@ fn why_not_working(member: &Member) -> Option<String> {
         .then(|| format!("node {name} does not accept writes: it cannot reach the leader, or is lagging"))
 }
 
-/// Returns the error of the last backup, if it failed.
-pub fn backup_error(cluster: &Cluster) -> Option<&str> {
+/// Returns the name of a member, or the id of a node that has been removed.
+fn node_name(cluster: &Cluster, id: u64) -> String {
+    let member = cluster.members.iter().find(|member| member.id == id);
+    member.map_or_else(|| id.to_string(), |member| member.name.clone())
+}
+
+/// Returns the last backup if it failed, with a text such as `failed on node n2: disk full`.
+pub fn failed_backup(cluster: &Cluster) -> Option<(&Backup, String)> {
     let backups = cluster.backups.as_ref()?;
-    backups.last_scheduled.iter().chain(&backups.last).find_map(|backup| backup.error.as_deref())
+    backups.last_scheduled.iter().chain(&backups.last).find_map(|backup| {
+        let error = backup.error.as_ref()?;
+        Some((backup, format!("failed on node {}: {error}", node_name(cluster, backup.node))))
+    })
 }
 
 /// Returns the highest sequence number that any member has applied.
