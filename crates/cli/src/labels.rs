@@ -87,6 +87,11 @@ pub(super) async fn license(client: &Client, name: String) -> Result<String, Fai
 
 /// Like [`license`], for a list that has already been read. A name that matches nothing is returned unchanged.
 pub(super) fn license_among(licenses: &[License], name: &str) -> Result<String, Failure> {
+    // An empty name, as from an unset variable, is a prefix of every ID.
+    if name.is_empty() {
+        return Err(Failure::usage("the license's name or ID is empty").hint("see quartermaster license list"));
+    }
+
     let digits = name.to_lowercase();
     let ids = |is_match: &dyn Fn(&License) -> bool| {
         Vec::from_iter(licenses.iter().filter(|license| is_match(license)).map(|license| license.id.clone()))

@@ -108,6 +108,9 @@ async fn an_expiring_token_is_named_only_to_users_who_may_list_it() {
     );
     assert_eq!(listed("ann").await, ["token_expiring API tokens in use that expire soon: 1"]);
 
+    let commands = lines(&estate.get("attention?name=admin").await["items"], &["command"]);
+    assert_eq!(commands, ["quartermaster token create --of admin --label ci --ttl 365d --out FILE"]);
+
     let deadline = async |user, query: &str| {
         let list = estate.ask_as(user, 200, &format!("GET attention?{query}"), json!({})).await;
         lines(&list["items"], &["kind", "due_at"]).into_iter().find(|line| line.starts_with("token_expiring"))

@@ -67,10 +67,15 @@ fn only_a_copied_license_is_renewed_by_copying() {
     let expires = (today + chrono::Days::new(10)).to_string();
     cluster.install(cluster.signed_as("redis", &json!({"shards_limit": 4, "expiration_date": expires})).as_bytes());
     cluster.run(&format!("license issue --seats sim=4 --expires {expires}")).succeeds();
-    cluster.run("status").prints("license add FILE --dry-run").does_not_print("--from FILE");
+    let own = "license issue --seats sim=4 --expires DATE --dry-run";
+    cluster.run("status").prints("license add FILE --dry-run").prints(own).does_not_print("--from FILE");
+    cluster.run(&own.replace("DATE", "2090-06-30")).succeeds().prints("replacing");
 
     let original = cluster.signed_as("splunk", &json!({"label": "Logs", "quota": 1024, "expiration_time": expires}));
     std::fs::write(cluster.path("splunk.lic"), original).unwrap();
     cluster.run("license issue --from splunk.lic").succeeds();
     cluster.run("status").prints("license issue --from FILE --dry-run");
+
+    cluster.run(&format!("license issue --quota 1.5GB --expires {expires}")).succeeds();
+    cluster.run("status --all").prints("license issue --quota 1.5GB --expires DATE --dry-run");
 }

@@ -10,6 +10,7 @@ use std::io::IsTerminal as _;
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{Cluster, Identity, Page, Token};
 use quartermaster_client::{Client, ClientError, Discovery, Request};
+use quartermaster_presentation::credentials::LOGIN_LABEL;
 use quartermaster_presentation::health::with_name;
 use serde_json::{Value, json};
 
@@ -18,9 +19,6 @@ use super::token;
 use crate::contexts::{CONTEXT_VARIABLE, Contexts, SavedLogin, is_shell_pinned, missing, variable};
 use crate::print::{Field, Kind, plain};
 use crate::{Context, Failure, new_credential};
-
-/// The label of a login's token, unless `--label` gives another.
-const LABEL: &str = "login";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -95,7 +93,7 @@ impl Login {
         }
 
         if self.token.label.is_empty() {
-            LABEL.clone_into(&mut self.token.label);
+            LOGIN_LABEL.clone_into(&mut self.token.label);
         }
 
         // The cluster is read before the token is created, so that there is no request between creating and storing it
@@ -190,7 +188,7 @@ impl Login {
     fn describe_given_token(&self, context: &Context, given: &Token) -> Result<(), Failure> {
         let id = given.id;
         context.out.say(&format!("token {id} is restricted, so it was saved as it is; there is no new token to print"));
-        for (flag, is_given) in [("--ttl", self.token.ttl.is_some()), ("--label", self.token.label != LABEL)] {
+        for (flag, is_given) in [("--ttl", self.token.ttl.is_some()), ("--label", self.token.label != LOGIN_LABEL)] {
             if is_given {
                 context.out.say(&format!("warning: {flag} has no effect, because no token was created"));
             }

@@ -1,8 +1,8 @@
 //! `license accept-expiry`: records that the drop at a license's expiry is intended.
 
 use clap::Args;
-use quartermaster_client::Request;
 use quartermaster_client::types::{ExpiringLicense, Page};
+use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::pointer;
 
@@ -48,12 +48,8 @@ impl AcceptExpiry {
             }
         }
 
-        let is_dry_run = context.client.is_dry_run();
         if self.undo {
-            client.withdraw_acceptance(&ids).await?;
-            let verb = if is_dry_run { "would withdraw" } else { "withdrew" };
-            ids.iter().for_each(|id| context.out.say(&format!("{verb} the acceptance of license {id}")));
-            return Ok(());
+            return withdraw(context, &client, &ids).await;
         }
 
         let page = Response::<Page<ExpiringLicense>>::to(Request::accept_expiry(&ids), &client).await?;
@@ -62,12 +58,30 @@ impl AcceptExpiry {
         } else {
             context.out.either(&page.json, || table(&page.items))?;
         }
-        let verb = if is_dry_run { "would accept" } else { "accepted" };
+        let verb = if context.client.is_dry_run() { "would accept" } else { "accepted" };
         for license in &page.items {
             context.out.say(&format!("{verb} the expiry of {}", plain(license.name())));
         }
         Ok(())
     }
+}
+
+async fn withdraw(context: &Context, client: &Client, ids: &[String]) -> Result<(), Failure> {
+    let verb = if context.client.is_dry_run() { "would withdraw" } else { "withdrew" };
+    let mut lines = Vec::new();
+    for id in ids {
+        // A user who may not read the license can still withdraw the acceptance.
+        lines.push(if client.license(id).await.is_ok_and(|license| license.acceptance.is_none()) {
+            format!("unchanged: the expiry of license {id} is not accepted")
+        } else {
+            format!("{verb} the acceptance of license {id}")
+        });
+    }
+
+    // An acceptance that no longer holds is not shown, but is still stored.
+    client.withdraw_acceptance(ids).await?;
+    lines.iter().for_each(|line| context.out.say(line));
+    Ok(())
 }
 
 fn table(licenses: &[ExpiringLicense]) -> String {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use quartermaster_client::ClientError;
 use quartermaster_client::types::{self, PlannedLicense};
 use quartermaster_core::signing::MAX_DOCUMENT_BYTES;
 use quartermaster_types::text;
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::batch::Batch;
 use super::summary::{summary, table};
-use super::{COLUMNS, install_request, mix, replaced_ids};
+use super::{COLUMNS, install_request, mix, replaced_ids, vendor};
 use crate::{Context, Exit, Failure, Response, files, print};
 
 pub(super) async fn run(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) -> Result<(), Failure> {
@@ -30,7 +31,10 @@ pub(super) async fn run(context: &Context, files: Vec<PathBuf>, instead_of: Vec<
     let mut failed: Vec<(PathBuf, Failure)> = Vec::new();
     for (file, document) in files.into_iter().zip(documents) {
         let result = match document {
-            Ok(document) => batch.install(install_request(document, &replaced)).await.map_err(Failure::from),
+            Ok(document) => {
+                let result = batch.install(install_request(document.clone(), &replaced)).await;
+                result.map_err(|error| explain(error, &document))
+            }
             Err(failure) => Err(failure),
         };
         match result {
@@ -73,6 +77,16 @@ pub(super) async fn run(context: &Context, files: Vec<PathBuf>, instead_of: Vec<
         warnings.iter().for_each(|warning| print::say(warning));
     }
     report_failures(context, &failed, !added.is_empty())
+}
+
+fn explain(error: ClientError, document: &[u8]) -> Failure {
+    if let ClientError::Refused { error, .. } = &error
+        && let Ok(text) = text::decode(document)
+        && let Some(failure) = vendor::diagnose(&text, &error.code)
+    {
+        return failure;
+    }
+    error.into()
 }
 
 /// Says what a license adds and what it replaces. `named` has the ids from `--instead-of`.

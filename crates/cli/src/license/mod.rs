@@ -390,7 +390,8 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
             print::say(&format!("unverified: {note}\n  hint: {}", note.hint()));
             verdict
         }
-        (verdict, _) => verdict?,
+        (Ok(verdict), _) => verdict,
+        (Err(error), None) => return Err(vendor::diagnose(&text, error.code()).unwrap_or_else(|| error.into())),
     };
 
     let mut output = verdict_json(&file.display().to_string(), &verdict, now());

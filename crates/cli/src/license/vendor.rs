@@ -9,6 +9,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::vendor::{VendorLicense, product};
 use quartermaster_core::signing::{LicenseError, format_name};
+use quartermaster_presentation::issuing::{Input, Obstacle, ObstacleKind, is_foreign};
 use quartermaster_types::duration::{self, missing_unit_warning};
 use quartermaster_types::text::is_blank_toml;
 use serde_json::{Value, json};
@@ -32,6 +33,22 @@ pub(crate) fn inspect(context: &Context, source: &str, license: &VendorLicense) 
         format!("{verdict}\n\n{terms}")
     })?;
     Err(LicenseError::Vendor(license.format).into())
+}
+
+/// Returns a better error than the one with this code, if the file was not signed for Quartermaster at all.
+pub(super) fn diagnose(text: &str, code: &str) -> Option<Failure> {
+    const COPY: &str = "copy a vendor's license with `quartermaster license issue --from FILE`; its --help lists each \
+        vendor's request";
+    if !is_foreign(text, code) {
+        return None;
+    }
+
+    // The message begins as the node's would. A command with several files adds the file's name itself.
+    Some(match Input::parse("cannot read the license", text) {
+        Ok(_) => Failure::refused("this file has a vendor's terms, but is not signed for Quartermaster").hint(COPY),
+        Err(Obstacle { kind: ObstacleKind::UnknownInput, message }) => Failure::refused(message).hint(COPY),
+        Err(Obstacle { message, .. }) => Failure::refused(message),
+    })
 }
 
 fn format_field(name: &str, value: &Value) -> String {

@@ -7,11 +7,14 @@ use quartermaster_core::signing::json;
 use quartermaster_core::signing::vendor::VendorLicense;
 use serde_json::{Map, Value};
 
-use super::atom;
+use super::{atom, foreign};
 
 const UNKNOWN: &str = "not a license file of Splunk or Elasticsearch, or a response of a vendor's license API";
 const ERROR_RESPONSE: &str = "this is an error response; check the URL and the credentials of the request";
 const OPAQUE_REDIS: &str = "only Redis Enterprise can read this key; pass its response to GET /v1/license instead";
+const OTHER_TEXT: &str = "there is other text before the vendor's license; save the license alone, without changing it";
+const UNKNOWN_TEXT: &str = "unknown license format; if this is a key that only its vendor can read, such as Immuta's, use \
+    the response of the vendor's license API instead";
 
 pub(super) struct Document {
     pub(super) licenses: Vec<VendorLicense>,
@@ -30,8 +33,9 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
             Err(error) => Err(format!("invalid JSON: {error}")),
         },
         _ if text.starts_with("HTTP/") => Err("the input begins with HTTP headers; save only the body".to_owned()),
+        _ if foreign::contains_vendor_document(text) => Err(OTHER_TEXT.to_owned()),
         _ if text.contains("LICENSE START") => Err(OPAQUE_REDIS.to_owned()),
-        _ => Err(format!("the input does not begin with JSON or XML, so it is {UNKNOWN}")),
+        _ => Err(UNKNOWN_TEXT.to_owned()),
     }
 }
 

@@ -2,11 +2,15 @@
 
 use quartermaster_core::domain::license::{Format, MAX_LICENSES};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_types::api::{LicenseState, Timestamp};
+use quartermaster_types::api::{License, LicenseState, Timestamp};
 
 use super::document::{self, Document};
+use super::original::end_ms;
 use super::terms::{self, Terms};
-use super::{Obstacle, ObstacleKind, Original};
+use super::{Obstacle, ObstacleKind, Original, foreign};
+
+const FLEXNET: &str = "a license file of FlexNet or RLM cannot be installed or copied; monitor its license server as a \
+    source instead (docs/guides/flexnet.md)";
 
 pub struct Input {
     /// The name for messages.
@@ -27,8 +31,13 @@ pub struct Skipped {
 
 impl Input {
     pub fn parse(name: &str, text: &str) -> Result<Input, Obstacle> {
-        let document = document::parse(text)
-            .map_err(|cause| Obstacle::new(ObstacleKind::UnknownInput, format!("{name}: {cause}")))?;
+        let document = document::parse(text).map_err(|cause| {
+            if foreign::is_flexnet_file(text) {
+                Obstacle::new(ObstacleKind::InvalidTerms, format!("{name}: {FLEXNET}"))
+            } else {
+                Obstacle::new(ObstacleKind::UnknownInput, format!("{name}: {cause}"))
+            }
+        })?;
         if document.licenses.len() > MAX_LICENSES {
             let message = format!("{name}: more than {MAX_LICENSES} licenses");
             return Err(Obstacle::new(ObstacleKind::InvalidTerms, message));
@@ -41,7 +50,12 @@ impl Input {
     }
 
     /// Returns the licenses that can be copied, and adds the others to `skipped`.
-    pub(super) fn originals(&self, now: Moment, skipped: &mut Vec<Skipped>) -> Result<Vec<Original>, Obstacle> {
+    pub(super) fn originals(
+        &self,
+        installed: &[License],
+        now: Moment,
+        skipped: &mut Vec<Skipped>,
+    ) -> Result<Vec<Original>, Obstacle> {
         let file = &self.name;
         let mut originals = Vec::new();
         for license in &self.document.licenses {
@@ -56,12 +70,25 @@ impl Input {
             let original = Original::new(file, terms, now)?;
             if original.is_exclusive() && original.license.state == LicenseState::NotYetValid {
                 let starts = Some(original.license.starts);
-                skipped.push(Skipped { starts, ..Skipped::new(file, &original.terms, "it has not begun") });
+                let reason = why_too_early(&original.license, installed);
+                skipped.push(Skipped { starts, ..Skipped::new(file, &original.terms, reason) });
             } else {
                 originals.push(original);
             }
         }
         Ok(originals)
+    }
+}
+
+/// Explains why a license has to wait. A cluster holds only one license of its product, so it cannot take over by itself.
+fn why_too_early(renewal: &License, installed: &[License]) -> &'static str {
+    let ends_first = |old: &License| {
+        old.format == renewal.format && old.state == LicenseState::Valid && end_ms(old) <= renewal.starts.millis()
+    };
+    if installed.iter().any(ends_first) {
+        "it has not begun, and cannot be installed in advance, so a gap will follow the installed license's expiry"
+    } else {
+        "it has not begun"
     }
 }
 

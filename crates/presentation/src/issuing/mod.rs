@@ -6,6 +6,7 @@
 
 mod atom;
 mod document;
+mod foreign;
 mod input;
 mod original;
 pub mod own;
@@ -13,6 +14,7 @@ mod plan;
 mod terms;
 mod unsigned;
 
+pub use foreign::is_foreign;
 pub use input::{Input, Skipped};
 pub use original::{Original, can_renew};
 pub use plan::{Choices, Plan, Step};
@@ -46,6 +48,7 @@ pub struct Obstacle {
 pub enum ObstacleKind {
     /// An input is neither a license file nor a response of a license API.
     UnknownInput,
+    /// The terms cannot be signed. The message needs no further hint.
     InvalidTerms,
     /// No new license can take the place of one that the user wants to replace.
     NoSuccessor {

@@ -15,6 +15,7 @@ use quartermaster_types::quantity::{self, counted, exact};
 use serde_json::{Map, json};
 
 use super::{Obstacle, ObstacleKind, Outcome, UnsignedLicense, plain};
+use crate::health::option;
 
 /// The owner of every self-issued license. Licenses with another owner are never replaced.
 pub const OWNER: &str = "self-issued";
@@ -56,6 +57,24 @@ pub(super) fn check_not_for_program(name: &str, installed: &[License]) -> Result
 }
 
 impl Amount {
+    /// Returns the amount of a self-issued license, or `None` for any other license.
+    pub fn of(license: &License) -> Option<Amount> {
+        let mut amounts = license.terms.iter().filter_map(|term| match term {
+            Term::Volume { quota_bytes, .. } => Some(Amount::Quota(*quota_bytes)),
+            Term::Seats { seats, count, .. } => Some(Amount::Seats(seats.clone(), *count)),
+            _ => None,
+        });
+        amounts.find(|amount| amount.is_self_issued(license))
+    }
+
+    /// Returns the option of `license issue` that sets this amount.
+    pub fn option(&self) -> String {
+        match self {
+            Amount::Quota(bytes) => option("--quota", &exact(*bytes).replace(' ', "")),
+            Amount::Seats(name, count) => format!("{}={count}", option("--seats", name)),
+        }
+    }
+
     pub fn label(&self) -> String {
         match self {
             Amount::Quota(_) => "local-quota".to_owned(),

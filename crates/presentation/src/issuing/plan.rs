@@ -94,7 +94,7 @@ impl<'a> Plan<'a> {
         let mut listed_formats = Vec::new();
         for input in inputs {
             let skipped_before = skipped.len();
-            files.push(input.originals(now, skipped)?);
+            files.push(input.originals(installed, now, skipped)?);
             // The installed copy is still needed until a license that has not begun replaces it.
             if skipped[skipped_before..].iter().all(|license| license.starts.is_none()) {
                 listed_formats.extend(input.document.lists_all.map(format_name));

@@ -357,6 +357,45 @@ fn the_console_and_the_command_replace_each_others_quota() {
 }
 
 #[test]
+fn only_our_own_files_are_blamed_on_signing_or_on_trust() {
+    let cluster = Cluster::start(1);
+    let admin = Session::new(&cluster, 0, ADMIN);
+    let add = |text: &str| {
+        fs::write(cluster.path("input"), text).unwrap();
+        cluster.run("license add input")
+    };
+    let in_mail = |license: &dyn Display| format!("Here is your license:\n\n{license}\n");
+
+    let flexnet = "SERVER lic1 ANY 27000\nVENDOR acme\nINCREMENT sim acme 1.0 31-dec-2090 4 SIGN=0123456789AB\n";
+    for (text, cause) in [
+        (flexnet.to_owned(), "as a source"),
+        (SECRET.repeat(20), "Immuta"),
+        (in_mail(&splunk_file()), "other text"),
+        (in_mail(&vendor_signed_elastic()), "other text"),
+        (in_mail(&redis()), "other text"),
+        (in_mail(&json!([immuta(), immuta()])), "other text"),
+        (in_mail(&redis()["key"].as_str().unwrap()), "GET /v1/license"),
+    ] {
+        admin.upload(&[&text]).shows(400, &[cause]);
+        import(&cluster, &[&text], "").exits(2).prints(cause);
+        add(&text).exits(6).prints(cause).does_not_print("license sign").does_not_print("key trust");
+    }
+    add(&nuix().to_string()).exits(6).prints("license issue --from");
+    fs::write(cluster.path("input"), flexnet).unwrap();
+    cluster.anonymous("license inspect input").run().exits(6).prints("as a source");
+
+    let stranger = SigningKey::generate(Algorithm::Ed25519).unwrap();
+    for format in [Format::Native, Format::Splunk] {
+        let file = sign(format, &stranger, ClaimsFile::parse("quota = '1GB'").unwrap(), Moment(START * 1_000)).unwrap();
+        admin.upload(&[&in_mail(&file)]).shows(400, &["untrusted key"]);
+        add(&in_mail(&file)).exits(6).prints("key trust");
+    }
+    for claims in ["quota = '1GB'", r#"{"seats": [{"type": "sim", "count": 4}]}"#] {
+        add(claims).exits(6).prints("license sign");
+    }
+}
+
+#[test]
 fn untrusted_bad_and_oversized_uploads_change_nothing() {
     let cluster = Cluster::start(1);
     let admin = Session::new(&cluster, 0, ADMIN);

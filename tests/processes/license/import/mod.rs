@@ -125,7 +125,10 @@ fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
 
         let show = || cluster.command("license show").arg("Web logs").run();
         show().succeeds().prints("Expiry accepted by");
-        cluster.command("license accept-expiry --undo").arg("Web logs").run().succeeds();
+        let undo = |name: &str| cluster.command("license accept-expiry --undo").arg(name).run();
+        undo("").exits(2).prints("is empty");
+        undo("Web logs").succeeds().prints("withdrew");
+        undo("Web logs").succeeds().prints("is not accepted");
         show().succeeds().does_not_print("Expiry accepted by");
 
         let list = cluster.command("license accept-expiry -o csv").arg("Web logs,Web logs").run();
@@ -185,6 +188,16 @@ fn licenses_that_are_not_owned_or_not_current_are_skipped() {
     let output = import(&cluster, &inputs, "");
     assert_eq!(actions(output.prints("skipped Splunk Last year").prints("has not begun")), ["skipped"; 11].join(" "));
     assert_eq!(written(&cluster), before);
+    output.does_not_print("a gap");
+
+    import(&cluster, &[&elastic(json!({}))], "").succeeds();
+    let renewal = |start: u64| {
+        elastic(
+            json!({"uid": "search-2", "start_date_in_millis": start * 1_000, "expiry_date_in_millis": LATER_END * 1_000}),
+        )
+    };
+    import(&cluster, &[&renewal(END)], "").succeeds().prints("a gap will follow");
+    import(&cluster, &[&renewal(END - 86_400)], "").succeeds().prints("has not begun").does_not_print("a gap");
 }
 
 #[test]

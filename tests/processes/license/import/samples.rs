@@ -1,5 +1,7 @@
 //! Licenses in the shapes that the vendors document, with made-up values.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 /// Stands for a vendor's key or signature.
@@ -54,6 +56,16 @@ pub(super) fn elastic(changes: Value) -> Value {
         "issuer": "API",
     });
     json!({"license": with(license, changes)})
+}
+
+/// A file whose signature has Elastic's layout: a version, then a nonce, a key and the signature, each with its length.
+pub(super) fn vendor_signed_elastic() -> Value {
+    let mut signature = 3_u32.to_be_bytes().to_vec();
+    for length in [13_u32, 408, 256] {
+        signature.extend(length.to_be_bytes());
+        signature.extend((0..length).map(|_| b'x'));
+    }
+    elastic(json!({"signature": STANDARD.encode(signature)}))
 }
 
 pub(super) fn redis() -> Value {

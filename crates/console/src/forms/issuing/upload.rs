@@ -5,7 +5,7 @@ use quartermaster_core::domain::license::MAX_LICENSES;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::signing::{Document, LicenseError, Signer, read_license};
-use quartermaster_presentation::issuing::Input;
+use quartermaster_presentation::issuing::{Input, is_foreign};
 use quartermaster_replica::Consistency;
 
 use super::{blocking, too_many};
@@ -95,6 +95,7 @@ fn vendor_input(file: &File, keys: &Map<Name, TrustedKey>) -> Result<Option<Inpu
         Ok(_) | Err(LicenseError::DistrustedKey { .. }) => true,
         Err(LicenseError::Vendor(_)) => false,
         Err(_) if input.is_ok() => names_key(),
+        Err(error) if is_foreign(text, error.code()) => false,
         Err(LicenseError::Unreadable(_)) => !["{", "[", "<", "HTTP/"].iter().any(|start| text.starts_with(start)),
         Err(_) => true,
     };

@@ -3,8 +3,9 @@
 use quartermaster_core::domain::account::token_use::expiring;
 use quartermaster_core::domain::account::user::{Right, Token};
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::health::{Advice as _, item};
-use quartermaster_types::duration;
+use quartermaster_presentation::credentials::LOGIN_LABEL;
+use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_types::duration::{self, DAY_MS};
 
 use crate::auth::Caller;
 use crate::native::handlers::attention::Scope;
@@ -32,7 +33,7 @@ pub(in crate::native) fn items(state: &State, caller: &Caller, scope: &Scope<'_>
     if let Some(soonest) = other_expiries.into_iter().min() {
         let text =
             format!("{}API tokens in use that expire soon: {others}", if items.is_empty() { "" } else { "more " });
-        let step = "a user with the `manage_users` permission can list and replace them";
+        let step = "a user with the `manage_users` permission can list them, and replace each with `token create`";
         let summary = item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list");
         items.push(match (scope.is_overview, items.is_empty()) {
             // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
@@ -50,9 +51,27 @@ fn token_item(state: &State, token: &Token) -> AttentionItem {
     let label = if label.is_empty() { String::new() } else { format!(" ({label})") };
     let time_left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
     let text = format!("token {id}{label} of {user} is in use and expires in {time_left} ({})", token.expires);
+    let (step, command) = if &*token.label == LOGIN_LABEL {
+        ("sign in again on the machine that uses it".to_owned(), "login".to_owned())
+    } else {
+        (format!("create a new token and switch the clients to it, then run `token revoke {id}`"), create_like(token))
+    };
     item(Severity::Warn, Topic::Token, KIND, text)
-        .next("switch its clients to a new token, then revoke this one", &format!("token revoke {id}"))
+        .next(&step, &command)
         .about(&id.to_string())
         .due(token.expires.into())
         .offer(Remedy::CreateToken, user)
+}
+
+/// Returns the command that creates a token with the same owner, restriction, label and lifetime.
+fn create_like(token: &Token) -> String {
+    let mut command = format!("token create {}", option("--of", &token.user));
+    if token.kind.is_restricted() {
+        command += " --restricted";
+    }
+    if !token.label.is_empty() {
+        command += &format!(" {}", option("--label", &token.label));
+    }
+    let days = token.expires.0.saturating_sub(token.created.0) / DAY_MS;
+    format!("{command} --ttl {days}d --out FILE")
 }

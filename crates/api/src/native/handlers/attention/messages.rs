@@ -13,12 +13,14 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::expiry::ends_in_lockout;
 use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category, old_expiries};
+use quartermaster_presentation::convert;
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
 use quartermaster_presentation::health::{ACCEPT_EXPIRY, Advice as _, item, option, with_name};
+use quartermaster_presentation::issuing::own::Amount;
 use quartermaster_presentation::issuing::short_id;
 
 use super::{Scope, overages, shortlist};
-use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+use crate::native::schema::{AttentionItem, LicenseState, Remedy, Severity, Topic};
 
 /// A pool that has used this many times its quota is urgent, because it takes the volume of other pools. A smaller
 /// excess only causes one warning.
@@ -173,6 +175,11 @@ fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> 
 /// with the key of `license issue` is a copy, and `license add` would reject the vendor's own file.
 fn renewal_command(state: &State, message: &MessageView) -> String {
     let license = message.license.and_then(|id| state.licensing.licenses.get(&id));
+    // The amount does not depend on the license's state.
+    if let Some(amount) = license.and_then(|license| Amount::of(&convert::license(license, LicenseState::Valid))) {
+        return format!("license issue {} --expires DATE", amount.option());
+    }
+
     let in_vendor_format = license.filter(|license| license.format != Format::Native);
     let key = in_vendor_format.and_then(|license| state.licensing.keys.get(license.key.as_ref()?));
     let is_copy = key.is_some_and(|key| key.label.starts_with(OWN_KEY_LABEL));
