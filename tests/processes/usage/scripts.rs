@@ -116,7 +116,7 @@ fn an_older_cluster_still_answers_too_old() {
 }
 
 #[test]
-fn options_that_a_file_ignores_get_a_warning() {
+fn ignored_options_and_conflicting_reports_of_a_file_get_a_warning() {
     let cluster = Cluster::licensed(1);
     fs::write(cluster.path("report.json"), r#"{"slave": "db-1", "sequence": 1, "rows": [{"bytes": 5}]}"#).unwrap();
     assert_eq!(cluster.run("usage report --file report.json").succeeds().stderr(), "");
@@ -126,4 +126,8 @@ fn options_that_a_file_ignores_get_a_warning() {
         output.succeeds().prints("duplicate").prints_to_stderr(&format!("warning: --{option} is ignored with --file"));
         assert_eq!(output.stderr().lines().count(), 1);
     }
+
+    let reports = [5, 5, 6].map(|bytes| json!({"slave": "db-1", "sequence": 2, "rows": [{"bytes": bytes}]}));
+    fs::write(cluster.path("report.json"), json!(reports).to_string()).unwrap();
+    cluster.run("usage report --file report.json").succeeds().prints_to_stderr("warning: reports 1 and 3 differ");
 }

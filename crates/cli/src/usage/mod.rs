@@ -150,6 +150,10 @@ impl ReportArgs {
             None => vec![self.report()?],
         };
 
+        if let Some(warning) = report_file::conflict_warning(&reports) {
+            warnings::warn(&warning);
+        }
+
         let client = context.client.connect()?;
         warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
         let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");

@@ -1,8 +1,10 @@
 //! Parses a file of usage reports: a single report, a list, `{"reports":[…]}`, or a sequence of these.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use quartermaster_client::Report;
+use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_types::text::without_values;
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
@@ -93,6 +95,38 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
     if reports.is_empty() { Err("no reports found".to_owned()) } else { Ok(reports) }
 }
 
+/// Returns a warning if reports differ, although the cluster will take them for duplicates of each other.
+pub(crate) fn conflict_warning(reports: &[Report]) -> Option<String> {
+    let mut first_indexes = BTreeMap::new();
+    let mut conflicts = Vec::new();
+    for (index, report) in reports.iter().enumerate() {
+        let key = match (report.sequence, &report.report_id) {
+            (Some(_), _) => report.epoch.as_deref().unwrap_or_default(),
+            (None, Some(id)) => id.as_str(),
+            (None, None) => continue,
+        };
+        let first_index = *first_indexes.entry((canonical(&report.slave), key, report.sequence)).or_insert(index);
+        let first = &reports[first_index];
+        if (&first.time, &first.rows, &first.levels) != (&report.time, &report.rows, &report.levels) {
+            conflicts.push((first_index, index));
+        }
+    }
+
+    let (first, second) = *conflicts.first()?;
+    let (key, field) = match reports[first].sequence {
+        Some(_) => ("slave, epoch and sequence", "sequence"),
+        None => ("slave and report_id", "report_id"),
+    };
+    let others =
+        if conflicts.len() > 1 { format!(" ({} such conflicts in all)", conflicts.len()) } else { String::new() };
+    Some(format!(
+        "reports {} and {} differ but have the same {key}, so only one of them can count{others}; give the later one a \
+         new {field}, and send the file again",
+        first + 1,
+        second + 1
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -121,6 +155,30 @@ mod tests {
         }
         for number in ["12345.5", "-1.0", "9007199254740993.0", "1e30"] {
             assert!(report(number).is_err(), "{number}");
+        }
+    }
+
+    #[test]
+    fn only_differing_reports_with_one_identity_conflict() {
+        let numbered = r#""slave":"a","sequence":1"#;
+        let named = r#""slave":"a","report_id":"x""#;
+        let guid = |id: &str| format!(r#""slave":"{}","sequence":1"#, id.repeat(32));
+        let (lowercase, uppercase) = (guid("a"), guid("A"));
+        for (first, second, bytes, conflicts) in [
+            (numbered, numbered, 5, false),
+            (numbered, numbered, 6, true),
+            (numbered, r#""slave":"a","sequence":1,"time":"2030-01-01T00:00:00Z""#, 5, true),
+            (numbered, r#""slave":"a","sequence":1,"epoch":"e""#, 6, false),
+            (numbered, r#""slave":"a","sequence":2"#, 6, false),
+            (numbered, r#""slave":"b","sequence":1"#, 6, false),
+            (lowercase.as_str(), uppercase.as_str(), 5, false),
+            (lowercase.as_str(), uppercase.as_str(), 6, true),
+            (named, named, 5, false),
+            (named, named, 6, true),
+            (r#""slave":"a""#, r#""slave":"a""#, 6, false),
+        ] {
+            let text = format!(r#"{{{first},"rows":[{{"bytes":5}}]}} {{{second},"rows":[{{"bytes":{bytes}}}]}}"#);
+            assert_eq!(conflict_warning(&parse(&text).unwrap()).is_some(), conflicts, "{text}");
         }
     }
 
