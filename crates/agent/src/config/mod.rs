@@ -57,8 +57,8 @@ pub struct AgentSettings {
     /// Slave id; changing it keeps the offsets [default: the id in the state directory, or else the host name]
     #[arg(long, value_name = "ID")]
     pub slave: Option<String>,
-    /// Directory for the agent's state, including usage that has not been reported yet; each agent needs its own.
-    /// Required.
+    /// Directory for the agent's state, including usage that has not been reported yet; each agent needs its own. A
+    /// relative path is resolved against the current directory, even in a configuration file. Required.
     #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
     /// Host name to include in reports [default: this machine's name]
@@ -145,11 +145,11 @@ pub struct WatchSettings {
     /// Patterns for files to ignore, matched against the file name, or against the full path if they contain `/`.
     /// Setting this key replaces the default. [default: archives, compressed files, and editors' temporary files]
     pub exclude: Option<Vec<String>>,
-    /// Whether to count compressed files and archives, using their size on disk. [default: false, unless `path` ends in
-    /// an extension such as `.gz`]
+    /// Whether to count compressed files and archives, using their size on disk. [default: false, unless `exclude` is
+    /// set and `path` ends in an extension such as `.gz`]
     pub count_compressed: Option<bool>,
     /// How to treat content that files already have when the watch starts: `count`, `skip` or, only for Splunk's usage
-    /// log, `recent`. [default: the top-level setting]
+    /// log, `recent`. This key also overrides `--existing`. [default: the top-level setting]
     pub existing: Option<Existing>,
     /// `splunk_license_usage` to parse Splunk's usage log. Without a format, the bytes in the files are counted.
     pub format: Option<WatchFormat>,
@@ -189,7 +189,11 @@ pub struct Watch {
     exclude: Vec<Exclusion>,
     has_default_exclude: bool,
     pub(crate) count_compressed: bool,
+    /// True if the path names only compressed files, all of which the default exclusions leave out.
+    pub(crate) needs_count_compressed: bool,
     pub(crate) existing: Option<Existing>,
+    /// True if `existing` comes from the watch's own table, and not from the flag or the top-level key.
+    pub(crate) has_own_existing: bool,
     format: Option<WatchFormat>,
 }
 
@@ -407,7 +411,11 @@ impl Watch {
             exclude: exclude.collect::<Result<_, AgentError>>()?,
             has_default_exclude: watch.exclude.is_none(),
             count_compressed: watch.count_compressed.unwrap_or(has_compressed_name),
+            needs_count_compressed: has_compressed_name
+                && watch.exclude.is_none()
+                && watch.count_compressed != Some(true),
             existing: watch.existing.or(existing),
+            has_own_existing: watch.existing.is_some(),
             format: watch.format,
             name: watch.path,
         })

@@ -38,11 +38,8 @@ impl Notices {
     pub(crate) fn log_unmatched(&mut self, watches: &[Watch], unmatched: &[usize]) {
         for index in unmatched {
             if self.unmatched.insert(*index) {
-                let watch = &watches[*index].name;
-                tracing::warn!(
-                    watch,
-                    "the watch matches no files: check the path and the permissions of its directories"
-                );
+                let watch = &watches[*index];
+                tracing::warn!(watch = watch.name, "the watch matches no files: {}", unmatched_advice(watch));
             }
         }
     }
@@ -51,13 +48,7 @@ impl Notices {
     pub(crate) fn log_existing(&mut self, watches: &[Watch]) {
         for ((index, skipped), FileTotals { files, bytes }) in std::mem::take(&mut self.existing) {
             let watch = &watches[index];
-            let effect = if skipped {
-                "this content is not counted"
-            } else if watch.existing.is_none() {
-                "this content counts toward the days on which it was written, unless they are final"
-            } else {
-                "this content counts as today's usage; to avoid that, pass --existing skip on the first run"
-            };
+            let effect = if skipped { "this content is not counted" } else { how_existing_counts(watch) };
             tracing::warn!(
                 watch = watch.name,
                 files,
@@ -76,5 +67,59 @@ impl Notices {
             tracing::info!(path = %path.display(), "this path is readable again or no longer exists");
         }
         self.problems = problems;
+    }
+}
+
+const fn unmatched_advice(watch: &Watch) -> &'static str {
+    if watch.needs_count_compressed {
+        "compressed files only count if their [[watch]] has count_compressed = true; do not set that for rotated logs \
+         that another watch has counted"
+    } else {
+        "check the path and the permissions of its directories; compressed files only count with count_compressed"
+    }
+}
+
+const fn how_existing_counts(watch: &Watch) -> &'static str {
+    if watch.existing.is_none() {
+        "this content counts toward the days on which it was written, unless they are final"
+    } else if watch.has_own_existing {
+        "this content counts as today's usage, because its [[watch]] has existing = \"count\", which overrides \
+         --existing; to avoid that, change it to \"skip\" before the first run"
+    } else {
+        "this content counts as today's usage, because the top-level setting `existing` is count; to avoid that, pass \
+         --existing skip on the first run"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::AgentSettings;
+
+    fn watch(top_level: &str, table: &str) -> Watch {
+        let text = format!("state_dir = 'd'\n{top_level}\n[[watch]]\n{table}");
+        let settings: AgentSettings = toml::from_str(&text).expect("valid TOML");
+        settings.decide().expect("valid settings").watches.remove(0)
+    }
+
+    #[test]
+    fn the_message_about_existing_content_names_the_setting_that_decided() {
+        let own = watch("existing = 'skip'", "path = '/logs'\nexisting = 'count'");
+        assert!(how_existing_counts(&own).contains("its [[watch]] has existing"));
+        assert!(how_existing_counts(&watch("existing = 'count'", "path = '/logs'")).contains("pass --existing skip"));
+    }
+
+    #[test]
+    fn the_path_is_not_blamed_if_its_files_are_excluded_by_default() {
+        for (table, file) in [
+            ("path = '/logs/*.gz'", "/logs/a.gz"),
+            ("path = '/logs/*.gz'\ncount_compressed = false", "/logs/a.gz"),
+            ("path = '/logs/*.gz'\ncount_compressed = true", "/logs/a.gz"),
+            ("path = '/logs/*.gz'\nexclude = []", "/logs/a.gz"),
+            ("path = '/logs/*.log'", "/logs/a.log"),
+        ] {
+            let watch = watch("", table);
+            assert_eq!(unmatched_advice(&watch).contains("check the path"), watch.covers(Path::new(file)), "{table}");
+        }
     }
 }

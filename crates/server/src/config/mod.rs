@@ -68,7 +68,7 @@ pub enum ConfigError {
 #[serde(default, deny_unknown_fields)]
 #[command(next_help_heading = "Node settings")]
 pub struct Settings {
-    /// Address of the API [default: 127.0.0.1:8089]
+    /// Address of the API; for IPv6, write this and the other listen addresses as `[::]:PORT` [default: 127.0.0.1:8089]
     #[arg(long, env = "QUARTERMASTER_LISTEN", value_name = "IP:PORT")]
     pub listen: Option<SocketAddr>,
     /// Additional address of the API, such as 127.0.0.1:9200; may be given several times
