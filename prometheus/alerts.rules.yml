@@ -167,7 +167,11 @@ groups:
           summary: Pool {{ $labels.pool }} is {{ $value | humanize1024 }}B over today's quota
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#pooloverquota'
           runbook_text: |
-            If the stack has unallocated quota, increase the pool's quota before midnight. Otherwise see
+            Find the slaves that have sent the most, and reduce their volume:
+
+                quartermaster usage history --top --pool POOL
+
+            If the stack has unallocated quota, you can also increase the pool's quota before midnight. Otherwise see
             [StackNearQuota](#stacknearquota). A `MAX` pool only gets what the other pools leave, which may be zero.
 
                 quartermaster pool edit POOL --quota SIZE
@@ -205,6 +209,9 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#poolwarningsnearlimit'
           runbook_text: |
             One more day over quota will put the pool in violation. Increase its quota, or move slaves to another pool.
+            To see which slaves have sent the most on a day with a warning, run:
+
+                quartermaster usage history --top --pool POOL --day DAY
       - alert: PoolInViolation
         expr: >-
           (max by (job, cluster, namespace, service, stack, pool) (quartermaster_pool_violation and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) == 1)
@@ -218,7 +225,10 @@ groups:
           runbook_text: |
             The cluster tells the pool's slaves to disable searching, while indexing and metering continue. `pool show` counts the
             days with warnings. The violation ends when enough of those days have dropped out of the rolling window (30 days by
-            default), or immediately if you [install a reset license](../guides/violations.md).
+            default), or immediately if you [install a reset license](../guides/violations.md). To avoid further warnings,
+            check today's largest consumers:
+
+                quartermaster usage history --top --pool POOL
       - alert: PoolGateNear
         expr: max by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_gate_until_timestamp_seconds{state="near"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
         for: 30s
