@@ -12,6 +12,9 @@ pub(super) fn command(page: &str, text: &str) -> String {
     });
     let command = commands.find(|command| command.contains(text)).expect(text);
 
+    // Cron's own PATH lacks the directory into which the manual installs the tarball's program and the scripts.
+    let crontab = page.split("```").skip(1).step_by(2).find(|block| block.contains(command)).expect(command);
+    assert!(crontab.contains("PATH=/usr/local/bin:"), "the crontab needs a PATH line: {crontab}");
     assert!(!command.replace(r"\%", "").contains('%'), "cron ends a command at an unescaped %: {command}");
     command.replace(r"\%", "%")
 }
