@@ -46,6 +46,12 @@ impl Problem {
         Problem::new(StatusCode::BAD_REQUEST, message)
     }
 
+    /// Adds advice. Unlike the message, it can have markup, because it never contains a user's text.
+    pub(super) fn hint(mut self, hint: &'static str) -> Problem {
+        hint.clone_into(&mut self.error.hint);
+        self
+    }
+
     pub(super) fn no_page() -> Problem {
         Problem::new(StatusCode::NOT_FOUND, "page not found")
     }

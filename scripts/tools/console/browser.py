@@ -20,6 +20,8 @@ PAGE_SECONDS = 90
 TRANSIENT = (WebDriverException, local.Refused)
 FLAGS = "headless disable-gpu disable-quic no-first-run disable-background-networking disable-component-update disable-sync"
 WIDE, PAPER, PHONE = 1360, 680, 390
+# The height of a desktop's window, and of the README's picture.
+FIRST_SCREEN = 900
 # The default comes last, so that an inspection ends with it.
 LOOKS = {"phone-dark": (PHONE, "dark"), "phone-light": (PHONE, "light"), "dark": (WIDE, "dark"), "light": (WIDE, "light")}
 # Finds the dates in the console's text whose first and last characters are on different lines.
@@ -76,6 +78,12 @@ class Browser:
         shown = self.text()
         if missing := [text for text in texts if text not in shown]:
             raise Problem(f"no {missing} on {self.driver.current_url}:\n{shown}")
+
+    def sees_without_scrolling(self, *xpaths: str) -> None:
+        for xpath in xpaths:
+            box = self.find(xpath).rect
+            if (bottom := box["y"] + box["height"]) > FIRST_SCREEN:
+                raise Problem(f"{xpath} ends at {bottom} pixels on {self.driver.current_url}:\n{self.text()}")
 
     def field(self, label: str) -> WebElement:
         named = f'//label[starts-with(normalize-space(), "{label}")]'
@@ -138,6 +146,7 @@ class Browser:
         document = self.driver.execute_cdp_cmd("Page.printToPDF", {"paperWidth": 8.27, "paperHeight": 11.69})
         file.write_bytes(base64.b64decode(document["data"]))
 
-    def screenshot(self, file: Path) -> None:
-        picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True})
+    def screenshot(self, file: Path, first_screen: bool = False) -> None:
+        clip = {"clip": {"x": 0, "y": 0, "width": WIDE, "height": FIRST_SCREEN, "scale": 1}} if first_screen else {}
+        picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True, **clip})
         file.write_bytes(base64.b64decode(picture["data"]))

@@ -89,9 +89,10 @@ class Day:
             assert self.browser.driver.execute_script("return !location.hash || !!document.querySelector(':target')"), page
         self.browser.press("Quartermaster manual")
         self.inspect("manual")
-        command = self.browser.find('//span[@class="command"][contains(., "curl")]').text
-        assert command.startswith("curl ") and command.count("\n") == 1, command
         assert self.browser.find('//td[@data-label="part"]').text == "warp"
+        self.open("manual/guides/license-apis.md")
+        command = self.browser.find('//span[@class="command"][contains(., "@splunk.body")][contains(., "curl")]').text
+        assert command.startswith("curl ") and command.count("\n") == 1, command
 
         self.open("manual/monitoring.md#noleader")
         wait_until("the old link leads on", lambda: self.browser.driver.current_url.endswith("/reference/alerts.md#noleader"))
@@ -175,6 +176,7 @@ class Day:
         self.browser.press("Preview")
         self.browser.sees("Acme renewal", "500 GB", "800 GB")
         self.inspect("install")
+        self.browser.sees_without_scrolling("//main//button")
         assert self.estate.api().get("stacks/enterprise")["quota_bytes"] == 500 * GB
         self.send({"Reason": "order 4711"}, "Install license")
         assert self.estate.nodes[2].connect().get("stacks/enterprise")["quota_bytes"] == 800 * GB

@@ -51,6 +51,7 @@ class FirstDay:
         self.browser.fill({"Quota": "500GB"})
         self.browser.press("Preview")
         self.inspect("quota")
+        self.browser.sees_without_scrolling("//main//button")
         self.browser.press("Issue license")
         self.browser.sees("Done: ", "local-quota")
 

@@ -1,7 +1,6 @@
 """Checks every screen with axe-core and saves its screenshots, on an empty cluster and with the demo's sample data."""
 
 import os
-import shutil
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -64,6 +63,11 @@ class Gallery:
             self.browser.driver.get(f"{client.node.api}/ui/{target}")
             self.inspect(f"flexnet-{urlsplit(target).path}")
 
+    def readme_picture(self, address: str) -> None:
+        self.browser.driver.get(f"{address}/ui/")
+        self.browser.sees_without_scrolling("//figure", '//section[.//h2[contains(., "Needs attention")]]')
+        self.browser.screenshot(self.output / "console.png", first_screen=True)
+
     def menus(self, address: str) -> None:
         buttons = {"navigation": '//*[@id="menu"]', "attention": '//*[@id="attention"]//summary', "more": '//summary[.="More"]'}
         for name, button in buttons.items():
@@ -89,10 +93,10 @@ def create(output: Path) -> None:
             try:
                 demo = sample.up(say)
                 gallery.tour("demo", demo["nodes"][0]["api"], demo["admin"]["password"])
+                gallery.readme_picture(demo["nodes"][0]["api"])
                 gallery.menus(demo["nodes"][0]["api"])
             finally:
                 local.stop_all(sample.builder.nodes)
 
-    shutil.copyfile(output / "demo-today-light.png", output / "console.png")
     say(f"to update the README, copy {output / 'console.png'} to docs/")
     expect(not gallery.faults, "\n".join(["no page has a fault", *gallery.faults]))

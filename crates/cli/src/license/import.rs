@@ -12,7 +12,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
-    Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, Step, name_and_id, short_id,
+    Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, Step, name_and_id, short_id,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -121,6 +121,7 @@ impl From<Obstacle> for Failure {
     fn from(Obstacle { kind, message }: Obstacle) -> Failure {
         let hint = match kind {
             ObstacleKind::InvalidTerms => return Failure::usage(message),
+            ObstacleKind::FlexNetFile => return Failure::usage(message).hint(FLEXNET_HINT),
             ObstacleKind::UnknownInput => {
                 return Failure::usage(message).hint("quartermaster license issue --help lists each vendor's request");
             }

@@ -9,7 +9,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::vendor::{VendorLicense, product};
 use quartermaster_core::signing::{LicenseError, format_name};
-use quartermaster_presentation::issuing::{Input, Obstacle, ObstacleKind, is_foreign};
+use quartermaster_presentation::issuing::{FLEXNET_HINT, Input, Obstacle, ObstacleKind, is_foreign};
 use quartermaster_types::duration::{self, missing_unit_warning};
 use quartermaster_types::text::is_blank_toml;
 use serde_json::{Value, json};
@@ -47,6 +47,7 @@ pub(super) fn diagnose(text: &str, code: &str) -> Option<Failure> {
     Some(match Input::parse("cannot read the license", text) {
         Ok(_) => Failure::refused("this file has a vendor's terms, but is not signed for Quartermaster").hint(COPY),
         Err(Obstacle { kind: ObstacleKind::UnknownInput, message }) => Failure::refused(message).hint(COPY),
+        Err(Obstacle { kind: ObstacleKind::FlexNetFile, message }) => Failure::refused(message).hint(FLEXNET_HINT),
         Err(Obstacle { message, .. }) => Failure::refused(message),
     })
 }

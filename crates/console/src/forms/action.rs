@@ -95,6 +95,11 @@ impl Action {
         self.fields.iter().any(|field| field.name == upload::TEXT)
     }
 
+    /// Returns true if the action installs a license, whether from a file or not.
+    pub(super) fn installs(&self) -> bool {
+        matches!(self.operation, "installLicense" | "replaceLicense")
+    }
+
     pub(super) fn writes(&self) -> bool {
         !self.route().reads()
     }

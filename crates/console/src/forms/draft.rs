@@ -112,7 +112,7 @@ impl<'a> Draft<'a> {
         if self.creates_token() {
             call.body = token::body(self.visit, &self.values, &call.body);
         }
-        if matches!(self.action.operation, "installLicense" | "replaceLicense") {
+        if self.action.installs() {
             call.url = call.url.with("shows_replaced", true);
         }
 
@@ -385,12 +385,19 @@ impl<'a> Draft<'a> {
             page.status = StatusCode::PRECONDITION_FAILED;
         }
 
+        let previews_license = self.action.installs()
+            && preview.as_ref().is_ok_and(|sections| !sections.is_empty())
+            && !self.proposal.as_ref().is_some_and(Proposal::changes_nothing);
+        if previews_license {
+            page = page.lead("Nothing is installed until you confirm this preview.");
+        }
+
         let page = match preview {
             Ok(sections) => sections.into_iter().fold(page, Page::section),
             Err(problem) if self.was_submitted() => page.problem(problem),
             Err(problem) => page.notice(Notice::from(problem)),
         };
-        page.section(Section::new("").block(self.form().await))
+        page.section(Section::new("").block(self.form(previews_license).await))
     }
 
     /// Merges in what another user has changed since the form was opened, and describes that change.
@@ -499,8 +506,17 @@ impl<'a> Draft<'a> {
         Section::new("Your changes").block(changes).blocks(unknown).blocks(warnings)
     }
 
-    /// Returns the visible inputs: the action's fields, followed by the reason and the confirmation.
-    async fn inputs(&self) -> Vec<Input> {
+    /// Returns the inputs of the action's fields.
+    async fn fields(&self) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        for field in self.action.fields {
+            inputs.extend(field.inputs(self.visit, &self.values).await);
+        }
+        inputs
+    }
+
+    /// Returns the visible inputs: the given fields, followed by the reason and the confirmation.
+    fn inputs(&self, fields: Vec<Input>) -> Vec<Input> {
         let action = self.action;
         let mut inputs = Vec::new();
         if self.sets_own_password() {
@@ -509,12 +525,7 @@ impl<'a> Draft<'a> {
         }
         inputs.extend(self.proposal.iter().flat_map(Proposal::inputs));
         inputs.extend(acceptance::input(self.visit, &self.values).filter(|_| self.shows_drop));
-        // Below the preview of uploaded files, an empty file input would suggest that they must be chosen again.
-        if self.proposal.is_none() || self.values.get(upload::FILES).is_empty() {
-            for field in action.fields {
-                inputs.extend(field.inputs(self.visit, &self.values).await);
-            }
-        }
+        inputs.extend(fields);
         if self.creates_token() {
             inputs.extend(token::inputs(self.visit, &self.values));
         }
@@ -532,9 +543,13 @@ impl<'a> Draft<'a> {
         inputs
     }
 
-    async fn form(mut self) -> Form {
+    async fn form(mut self, previews_license: bool) -> Form {
         let action = self.action;
-        let inputs = self.inputs().await;
+
+        // Below the preview of a license, an empty file input would suggest that the file must be chosen again.
+        let mut fields = self.fields().await;
+        let collapsed = if previews_license { std::mem::take(&mut fields) } else { Vec::new() };
+        let inputs = self.inputs(fields);
 
         if self.values.get(KEY).is_empty() {
             self.values.set(KEY, uuid::Uuid::new_v4().to_string());
@@ -552,6 +567,7 @@ impl<'a> Draft<'a> {
         let button = if action.id.starts_with("edit-") { "Save" } else { action.title };
         Form {
             hidden: self.values.only(hidden).into_pairs(),
+            collapsed,
             is_dangerous: action.confirm == Confirm::Name,
             // A form that was already submitted can be retried once there is a leader.
             is_disabled: self.read_only().is_some() && !self.was_submitted(),

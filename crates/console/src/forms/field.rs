@@ -158,7 +158,7 @@ impl Field {
             Kind::Roles | Kind::Rights => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
             Kind::Number | Kind::NumberOrNull => quantity::count::<u32>(text)
                 .map(Value::from)
-                .map_err(|_invalid| format!("`{}` is not a whole number without a sign", truncate(text))),
+                .map_err(|_invalid| format!("“{}” is not a whole number without a sign", truncate(text))),
             Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Kind::Span if text == "0" => Ok(0.into()),
             Kind::Span if duration::missing_unit_warning(text).is_some() => {

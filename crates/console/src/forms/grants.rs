@@ -68,7 +68,7 @@ fn parse_link(mut line: &str) -> Option<Value> {
 fn parse(text: &str, parse_line: fn(&str) -> Option<Value>, expected: &str) -> Result<Value, String> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines
-        .map(|line| parse_line(line).ok_or_else(|| format!("invalid line `{}`: expected {expected}", truncate(line))))
+        .map(|line| parse_line(line).ok_or_else(|| format!("invalid line “{}”: expected {expected}", truncate(line))))
         .collect()
 }
 

@@ -9,6 +9,7 @@ mod draft;
 mod edits;
 mod field;
 mod grants;
+mod installation;
 mod issuing;
 mod preview;
 mod slaves;

@@ -8,14 +8,14 @@ use quartermaster_api::response::Response;
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::issuing::can_renew;
 use quartermaster_types::api::{
-    self as api, DryRunChanges, DryRunReplay, ExpiringLicense, Pool, QuotaState, Replay, User, UserGroup,
+    self as api, Change, DryRunChanges, DryRunReplay, ExpiringLicense, Pool, QuotaState, Replay, User, UserGroup,
 };
 use quartermaster_types::quantity::counted;
 use serde_json::Value;
 
 use super::acceptance::{self, RENEW_ACTION};
 use super::action::Action;
-use super::issuing;
+use super::{installation, issuing};
 use crate::api::{Call, Result, body};
 use crate::screens::licenses;
 use crate::url::Url;
@@ -34,7 +34,7 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
     let url = dry_run_url(visit, action, call.url.clone());
     let response = visit.api.write(&Call { url, ..call.clone() }).await?;
 
-    // One JSON object may contain a license, a list of changes and a replay. Each part that is present gets a section.
+    // One JSON object may contain a license, a list of changes and a replay. Each part that is present is shown.
     let mut license = None;
     if let Ok(new) = body(&response) {
         check_renewal(visit, action, &new).await?;
@@ -42,10 +42,17 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
         license = Some(Section::new("The license").block(licenses::facts(visit, &new)).blocks(replaced));
     }
     let expiring = body::<api::Page<ExpiringLicense>>(&response).map(|page| page.items).unwrap_or_default();
-    let drops = expiring.iter().map(|license| acceptance::section(visit, license));
-    let effects = effects(visit, action, &response).await;
-    let consequences = consequences(&acceptance::warnings(action, &response));
-    Ok(consequences.into_iter().chain(license).chain(drops).chain(effects).collect())
+
+    let mut sections = Vec::from_iter(consequences(&acceptance::warnings(action, &response)));
+    match license {
+        Some(license) if action.installs() => sections.extend(installation::sections(visit, license, &response).await),
+        other => {
+            sections.extend(other);
+            sections.extend(expiring.iter().map(|license| acceptance::section(visit, license)));
+            sections.extend(effects(visit, action, &response).await);
+        }
+    }
+    Ok(sections)
 }
 
 /// Refuses a signed file in the form Renew if it is for something else than the form's license.
@@ -68,7 +75,7 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
 }
 
 /// Returns the sections for the changes, the replay and the effects on access in the response to a dry run.
-pub(super) async fn effects(visit: &Visit, action: &Action, response: &Response) -> Vec<Section> {
+async fn effects(visit: &Visit, action: &Action, response: &Response) -> Vec<Section> {
     let changes = match body::<DryRunChanges>(response) {
         Ok(dry_run) if action.replays || !dry_run.changes.is_empty() => Some(changes_section(visit, &dry_run)),
         _ => None,
@@ -149,8 +156,20 @@ pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> 
 }
 
 fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
+    let table = changes_table(visit, response.changes.iter());
+    Section::new("What changes")
+        .block(table.or("No quotas, seats, features or states would change."))
+        .blocks(more_changes(response))
+}
+
+/// Counts the changes that a response leaves out.
+pub(super) fn more_changes(response: &DryRunChanges) -> Option<Block> {
+    (response.more_changes > 0).then(|| Block::text(format!("And {} more.", response.more_changes)))
+}
+
+pub(super) fn changes_table<'a>(visit: &Visit, changes: impl Iterator<Item = &'a Change>) -> Table {
     // The form already shows which slaves are added and removed.
-    let shown = response.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array());
+    let shown = changes.filter(|change| !change.before.is_array() && !change.after.is_array());
     // A first license enables so many features that a row for each would bury its amounts.
     let (gained, shown): (Vec<_>, Vec<_>) =
         shown.partition(|change| change.kind == "feature" && change.after == true && change.from.is_none());
@@ -161,7 +180,9 @@ fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
 
     let rows = shown.into_iter().map(|change| {
         let value = |value| Cell::field(&visit.clock, &change.field, value);
-        let object = Cell::text(change.display_name.as_ref().unwrap_or(&change.name)).note(words(&change.kind));
+        let name = change.display_name.as_ref().unwrap_or(&change.name);
+        let object =
+            Cell::text(if change.kind == "limit" { words(name) } else { name.clone() }).note(words(&change.kind));
         let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
         vec![
             object,
@@ -170,18 +191,11 @@ fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
             value(&change.after),
         ]
     });
-
-    let more = response.more_changes;
-    Section::new("What changes")
-        .block(
-            Table::new(&["Object", "Property", "Before", "After"], rows.chain(features))
-                .or("No quotas, seats, features or states would change."),
-        )
-        .blocks((more > 0).then(|| Block::text(format!("And {more} more."))))
+    Table::new(&["Object", "Property", "Before", "After"], rows.chain(features))
 }
 
 /// Compares what happened on recent days with what would have happened after the change.
-fn replay_section(visit: &Visit, replay: &Replay) -> Section {
+pub(super) fn replay_section(visit: &Visit, replay: &Replay) -> Section {
     let over =
         |is_over| if is_over { Cell::badge(Tone::Bad, "over quota") } else { Cell::badge(Tone::Good, "within quota") };
     let rows = replay.days.iter().map(|day| {
@@ -206,7 +220,7 @@ fn replay_section(visit: &Visit, replay: &Replay) -> Section {
 
 /// Warns about pools that exceeded their quota but are not affected by the change. The replay omits them, so the user
 /// might otherwise conclude that no pool would have been over.
-async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
+pub(super) async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
     let pools: api::Page<Pool> = visit.api.get(Url::api("pools").with("limit", MAX_SEARCHED_POOLS)).await.ok()?;
     let is_affected = |pool: &Pool| {
         pool.name == visit.param("name") || replay.days.iter().any(|day| day.kind == "pool" && day.name == pool.name)

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::Values;
-use crate::view::{Control, Input, Notice, Tone};
+use crate::view::{Control, Input, Notice, Prose, Tone};
 use crate::visit::Visit;
 
 /// The id of the action.
@@ -60,7 +60,7 @@ pub(super) fn notice(visit: &Visit) -> Option<Notice> {
     if visit.identity.provider.is_some() {
         return Some(
             Notice::new(Tone::Info, "Your own tokens are restricted, and are valid for at most 30 days.")
-                .more("To use one on the command line, run quartermaster login --token-file FILE."),
+                .prose(Prose::fixed("To use one on the command line, run `quartermaster login --token-file FILE`.")),
         );
     }
 

@@ -2,14 +2,20 @@
 //!
 //! A `Digest` shortens the list: it groups related items into rows, and counts those that it leaves out.
 
+use std::ops::Range;
+
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::health::{self, Digest, Row};
 use quartermaster_types::api::{AttentionItem, Remedy, Severity, Topic};
+use quartermaster_types::quantity::counted;
 
 use crate::forms;
 use crate::url::Url;
 use crate::view::{Cell, Link, Prose, Summary, Table, Tone, grouped, readable, sentence};
 use crate::visit::Visit;
+
+/// The kinds of items whose next step contains a name that a user has chosen. All other steps are fixed sentences.
+const STEPS_WITH_NAMES: [&str; 3] = ["host_name_mismatch", "unlisted_without_quota", "upgrade"];
 
 /// Returns the badge and the list for the page header. `items` is sorted with the most severe one first.
 pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
@@ -18,8 +24,10 @@ pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
     };
 
     let digest = Digest::new(items, visit.clock.now);
-    let shown: u64 = digest.rows.iter().map(|row| row.worst.summarizes.unwrap_or(1)).sum();
-    let text = match shown + digest.omitted {
+    // A row counts once, however many problems its object has.
+    let merged = count_problems(digest.rows.iter().flat_map(|row| row.others.iter().copied()));
+    let text = match count_problems(items) - merged {
+        0 => counted(items.iter().map(|item| item.summarizes.unwrap_or(1)).sum(), "note"),
         1 => "1 item needs attention".to_owned(),
         count => format!("{} items need attention", grouped(count)),
     };
@@ -29,6 +37,16 @@ pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
         list: Some(table(visit, &digest.rows)),
         more: link_to_omitted(visit, &digest),
     }
+}
+
+/// Counts the errors and warnings. A note asks for no action.
+fn count_problems<'a>(items: impl IntoIterator<Item = &'a AttentionItem>) -> u64 {
+    items.into_iter().filter(|item| tone(item.severity) != Tone::Info).map(|item| item.summarizes.unwrap_or(1)).sum()
+}
+
+/// Returns the title of a list of these items.
+pub(super) fn title(items: &[AttentionItem]) -> &'static str {
+    if count_problems(items) == 0 { "Notes" } else { "Needs attention" }
 }
 
 pub(super) fn table(visit: &Visit, rows: &[Row<'_>]) -> Table {
@@ -61,20 +79,41 @@ pub(super) fn badge(visit: &Visit, item: &AttentionItem) -> Cell {
 }
 
 pub(super) fn issue(visit: &Visit, row: &Row<'_>) -> Cell {
+    let describe = |item: &AttentionItem| sentence(&visit.clock.localize(&item.text));
+    let others: Vec<String> = row.others.iter().copied().map(describe).collect();
+    let text = describe(row.worst);
+    let subject = subject(row.worst, &text).unwrap_or_default();
+    Cell::headline(&text, subject).prose_note(next_step(visit, row.worst).after(&others.join(" ")))
+}
+
+/// Finds the words that name an item's object, such as "Pool web".
+fn subject(item: &AttentionItem, text: &str) -> Option<Range<usize>> {
+    let name = item.name.as_deref()?;
+    if item.topic == Topic::License {
+        // A license is named by its label and the start of its id.
+        let id = format!("({name:.8})");
+        return Some(0..text.find(&id)? + id.len());
+    }
+
+    let is_whole = |start: &usize| {
+        text[..*start].ends_with(' ') && text[start + name.len()..].starts_with([' ', ',', ':', '.', '\''])
+    };
+    let start = text.match_indices(name).map(|(start, _)| start).find(is_whole)?;
+    let is_second_word = text.find(' ') == Some(start - 1);
+    Some(if is_second_word { 0 } else { start }..start + name.len())
+}
+
+pub(super) fn next_step(visit: &Visit, item: &AttentionItem) -> Prose {
     // The API's advice for these items names a command, which the console's forms make unnecessary.
-    let next_step = if row.worst.kind == "no_license" {
+    let step = if item.kind == "no_license" {
         "upload a license, or issue your own"
-    } else if row.worst.can_accept {
+    } else if item.can_accept {
         "install a renewal, or accept the expiry if the drop is intended"
     } else {
-        row.worst.next_step.as_str()
+        &item.next_step
     };
-    let details = row.others.iter().map(|other| other.text.as_str()).chain([next_step]);
-    let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
-    // The items' texts contain the names that the next step may repeat.
-    let texts: String = row.items().map(|item| item.text.as_str()).collect();
-    let note = Prose::message(&details.join(" ")).quoting(&texts);
-    Cell::text(sentence(&visit.clock.localize(&row.worst.text))).prose_note(note)
+    let step = sentence(&visit.clock.localize(step));
+    if STEPS_WITH_NAMES.contains(&item.kind.as_str()) { Prose::plain(&step) } else { Prose::fixed(&step) }
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {

@@ -67,7 +67,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
             .section(Section::new("Nodes").block(nodes(visit, &cluster)))
             .section(steps.map(|steps| Section::new("What to do").block(Block::Steps(steps.to_vec()))));
         for item in visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster) {
-            page = page.notice(notice(item));
+            page = page.notice(notice(visit, item));
         }
     }
 
@@ -82,8 +82,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     Ok(page.section(Section::new("Identity").block(Block::facts(facts.into_iter().chain(restored)))))
 }
 
-fn notice(item: &AttentionItem) -> Notice {
-    Notice::new(attention::tone(item.severity), sentence(&item.text)).more(sentence(&item.next_step))
+fn notice(visit: &Visit, item: &AttentionItem) -> Notice {
+    Notice::new(attention::tone(item.severity), sentence(&item.text)).prose(attention::next_step(visit, item))
 }
 
 fn tiles(visit: &Visit, cluster: &Cluster) -> Block {

@@ -182,8 +182,7 @@ fn outcome(visit: &Visit, record: &JournalRecord) -> Cell {
     match (&record.refusal, record.repeats) {
         (Some(refusal), _) => {
             let message = for_people(refusal.refusal(), &refusal.message);
-            let note = Prose::message(&sentence(&visit.clock.localize(&message)));
-            badge(Tone::Bad).prose_note(note.quoting(&refusal.numbers.to_string()))
+            badge(Tone::Bad).prose_note(Prose::refusal(&sentence(&visit.clock.localize(&message)), &refusal.numbers))
         }
         (None, Some(first)) => badge(Tone::Info).note(format!("Repeat of record {first}")),
         (None, None) => badge(Tone::Good).note(origin(record).reason),
@@ -245,9 +244,7 @@ fn event_sections(visit: &Visit, events: &[Event]) -> Vec<Section> {
 }
 
 fn explanation_sections(visit: &Visit, explanation: &Explanation) -> Vec<Section> {
-    let values = json!(explanation.numbers).to_string();
-    let message = |text: &str| Block::Text(Prose::message(text).quoting(&values));
-    let rule = Section::new("Why").half().block(message(&sentence(&explanation.rule)));
+    let rule = Section::new("Why").half().block(Block::Text(Prose::fixed(&sentence(&explanation.rule))));
     let note = explanation.note.as_ref().map(|note| Block::text(sentence(note)));
     let mut sections = vec![rule.block(fields(visit, &json!(explanation.numbers))).blocks(note)];
 
@@ -257,7 +254,7 @@ fn explanation_sections(visit: &Visit, explanation: &Explanation) -> Vec<Section
             continue;
         }
         // Each line completes the sentence that the title begins. It is not capitalized, as it may start with a name.
-        let lines = lines.iter().map(|line| message(&format!("… {line}")));
+        let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
         sections.push(Section::new(title).half().blocks(lines));
     }
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use quartermaster_types::api::{LicensedUse, Page};
+use quartermaster_types::api::{LicensedUse, Page, Timestamp};
 use quartermaster_types::license_name::product;
 
 use crate::api::Result;
@@ -10,13 +10,17 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Section, Table, sentence};
 use crate::visit::Visit;
 
+/// Returns the use of everything that the licenses limit.
+pub(super) async fn all(visit: &Visit) -> Result<Vec<LicensedUse>> {
+    Ok(visit.api.get::<Page<LicensedUse>>(Url::api("license-use")).await?.items)
+}
+
 /// Returns a tile for each vendor, with its fullest limit. The section is omitted if there are only volumes, which the
 /// Today screen already shows.
-pub(super) async fn by_vendor(visit: &Visit) -> Result<Option<Section>> {
-    let mut rows = visit.api.get::<Page<LicensedUse>>(Url::api("license-use")).await?.items;
+pub(super) fn by_vendor(visit: &Visit, mut rows: Vec<LicensedUse>) -> Option<Section> {
     rows.retain(|row| row.vendor.is_some());
-    if rows.iter().all(|row| row.kind == "quota_bytes") {
-        return Ok(None);
+    if rows.iter().all(is_volume) {
+        return None;
     }
 
     let tiles = rows.chunk_by(|one, other| one.vendor == other.vendor).filter_map(|rows| {
@@ -27,7 +31,26 @@ pub(super) async fn by_vendor(visit: &Visit) -> Result<Option<Section>> {
         };
         Some((product(row.vendor.as_deref()?)?, tile(visit, row).link(page)))
     });
-    Ok(Some(Section::new("Licenses in use").block(Block::tiles(tiles))))
+    Some(Section::new("Licenses in use").block(Block::tiles(tiles)))
+}
+
+/// Removes the row of a stack, which gets a tile of its own. Returns that tile's note.
+pub(super) fn take_stack(visit: &Visit, rows: &mut Vec<LicensedUse>, stack: &str) -> String {
+    let row = rows.iter().position(|row| is_volume(row) && row.name == stack).map(|index| rows.remove(index));
+    let row = row.as_ref();
+    let name = match row.and_then(|row| product(row.vendor.as_deref()?)) {
+        Some(vendor) => format!("{vendor} stack {stack}"),
+        None => format!("Stack {stack}"),
+    };
+    with_expiry(visit, name, row.and_then(|row| row.next_expiry))
+}
+
+fn is_volume(row: &LicensedUse) -> bool {
+    row.kind == "quota_bytes"
+}
+
+fn with_expiry(visit: &Visit, note: String, expiry: Option<Timestamp>) -> String {
+    expiry.map(|time| format!("{note}, next expiry {}", visit.clock.minute(time))).unwrap_or(note)
 }
 
 /// Lists the use of everything that a license adds to.
@@ -60,16 +83,15 @@ fn tile(visit: &Visit, row: &LicensedUse) -> Cell {
     let endings = [format!(" today in stack {name}"), format!(" of {name}"), " of this cluster".to_owned()];
     let figures = endings.iter().find_map(|ending| row.text.strip_suffix(ending)).unwrap_or(&row.text);
 
-    let mut note = row.text[figures.len()..].to_owned();
-    if let Some(time) = row.next_expiry {
-        note = format!("{note}, next expiry {}", visit.clock.minute(time));
-    }
+    let note = with_expiry(visit, row.text[figures.len()..].to_owned(), row.next_expiry);
     cell(row, figures).note(note.trim_start_matches([',', ' ']))
 }
 
 fn cell(row: &LicensedUse, text: &str) -> Cell {
+    // A level has a name such as `resource_units`.
+    let text = if row.kind == "level" { text.replace('_', " ") } else { text.to_owned() };
     match row.used.zip(row.limit) {
-        Some((used, limit)) => Cell::licensed(text, used, limit),
-        None => Cell::text(sentence(text).trim_end_matches('.')),
+        Some((used, limit)) => Cell::gauge(&text, used, limit),
+        None => Cell::text(sentence(&text).trim_end_matches('.')),
     }
 }

@@ -215,10 +215,11 @@ pub(crate) fn entitlements(visit: &Visit, license: &License) -> Cell {
     let has_limit = license.terms.iter().any(|term| matches!(term, Term::Level { limit: Some(_), .. }));
     let describe = |term: &Term| match term {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),
-        Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
+        Term::Seats { count: 1, seats, .. } => Some(format!("1 seat of {seats}")),
+        Term::Seats { count, seats, .. } => Some(format!("{} seats of {seats}", grouped(*count))),
         Term::Accounts { accounts, .. } => Some(quantity::of_accounts(*accounts)),
-        Term::Level { level, limit: Some(limit) } => Some(quantity::of_level(*limit, level)),
-        Term::Level { level, limit: None } if !has_limit => Some(format!("unlimited {level}")),
+        Term::Level { level, limit: Some(limit) } => Some(quantity::of_level(*limit, &level.replace('_', " "))),
+        Term::Level { level, limit: None } if !has_limit => Some(format!("unlimited {}", level.replace('_', " "))),
         Term::Features { features } if !features.is_empty() => Some(joined(features)),
         Term::Program { releases_until: Some(until), .. } => {
             Some(format!("releases until {}", visit.clock.minute(*until)))

@@ -4,7 +4,7 @@ use quartermaster_core::domain::slave::transient::host_of;
 use quartermaster_presentation::health::Row;
 use quartermaster_types::api::{Attention, AttentionItem, Remedy, Slave, Topic};
 
-use super::attention::{accept_button, badge, issue, remedy_button};
+use super::attention::{accept_button, badge, issue, remedy_button, title};
 use crate::url::Url;
 use crate::view::{Block, Cell, Section, Table};
 use crate::visit::Visit;
@@ -42,7 +42,6 @@ async fn section(
     names: &[&str],
     is_own: impl Fn(&AttentionItem) -> bool,
 ) -> Option<Section> {
-    let section = Section::new("Needs attention");
     let mut items = visit.attention.clone()?;
 
     // A second request scans all slaves again, so it is only sent if the header's list may have left out a name.
@@ -53,7 +52,7 @@ async fn section(
         url.pairs.extend(names.iter().map(|&name| ("name".to_owned(), name.to_owned())));
         match visit.api.get::<Attention>(url).await {
             Ok(attention) => items = attention.items,
-            Err(problem) => return Some(section.block(problem)),
+            Err(problem) => return Some(Section::new("Needs attention").block(problem)),
         }
     }
 
@@ -61,7 +60,7 @@ async fn section(
         Some(_) => topics.first() == Some(&item.topic),
         None => topics.contains(&item.topic) && is_own(item),
     });
-    (!items.is_empty()).then(|| section.block(Block::Table(table(visit, &items))))
+    (!items.is_empty()).then(|| Section::new(title(&items)).block(Block::Table(table(visit, &items))))
 }
 
 /// Unlike the header's list, this one has no links to the items' pages, because the reader is already there.

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_types::api::{
-    self, Date, ExpiringContract, ExpiringLicense, ExpiryLoss, PeriodPreset, Renewals, SeatDay, SeatDemand, SeatLevel,
-    Sufficiency, Verdict, VolumeDemand, hours_text, percent_text,
+    self, Date, DayState, ExpiringContract, ExpiringLicense, ExpiryLoss, PeriodCoverage, PeriodPreset, Renewals,
+    SeatDay, SeatDemand, SeatLevel, Sufficiency, Verdict, VolumeDemand, percent_text,
 };
 use quartermaster_types::quantity;
 
@@ -16,7 +16,9 @@ use super::usage::BarValues;
 use super::{period, usage};
 use crate::api::Result;
 use crate::url::Url;
-use crate::view::{Block, Cell, Chart, Control, Input, Page, Section, Table, Tone, Unit, joined, sentence};
+use crate::view::{
+    Block, Cell, Chart, Control, Input, Link, Page, Section, Table, Tone, Unit, hours, joined, readable, sentence,
+};
 use crate::visit::Visit;
 
 /// Maximum number of rows for the numbers of held seats, besides the row for 0. More numbers are grouped into ranges.
@@ -55,11 +57,10 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ([], all) => (contracts(visit, all), None),
         (_, all) => (licenses(visit, &separate), Some(contracts(visit, all))),
     };
-    let notes = period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]);
     page = page
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
-        .actions([period_form::csv_link(visit, "export/renewals.csv")])
-        .section(first.blocks(notes.map(Block::Notice)))
+        .links([period_form::csv_link(visit, "export/renewals.csv")])
+        .section(first.blocks(notes(&renewals)))
         .section(second)
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)))
         .section(super::missing_data::section(&renewals.missing_data));
@@ -79,6 +80,20 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 
     let more = period_form::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
+}
+
+/// Shows the notes on the period. They are only a warning if data is missing, and not if the period merely begins
+/// before the cluster does, or includes today.
+fn notes(renewals: &Renewals) -> Option<Block> {
+    let coverage = [&renewals.volume_coverage, &renewals.seat_coverage];
+    let has_gap = |coverage: &PeriodCoverage| {
+        let mut unknown = coverage.states.iter().filter(|days| days.state == DayState::Unknown);
+        coverage.from.is_some_and(|first| unknown.any(|days| days.to > first))
+    };
+    if coverage.into_iter().flatten().any(has_gap) || !renewals.missing_data.is_empty() {
+        return period_form::notes(&renewals.notes, coverage).map(Block::Notice);
+    }
+    (!renewals.notes.is_empty()).then(|| Block::text(renewals.notes.join(" ")))
 }
 
 fn verdict(verdict: Option<&Verdict>) -> Cell {
@@ -102,11 +117,20 @@ fn contracts(visit: &Visit, contracts: &[ExpiringContract]) -> Section {
             Cell::figure(waited.unwrap_or_default()),
             Cell::text(contract.shortfalls()),
             verdict(contract.verdict.as_ref()),
+            Cell::links(vec![source_button(visit, &contract.source)]),
         ]
     };
 
-    let heads =
-        ["Source", "Expires", "Features", "Reduced features", "Jobs waited", "Short features", "Without renewal"];
+    let heads = [
+        "Source",
+        "Expires",
+        "Features",
+        "Reduced features",
+        "Jobs waited",
+        "Short features",
+        "Without renewal",
+        "Actions",
+    ];
     Section::new("Expiring contracts")
         .block(Block::Table(Table::new(&heads, contracts.iter().take(MAX_ROWS).map(row))))
         .blocks(period_form::truncation(contracts.len(), MAX_ROWS, "contracts"))
@@ -130,16 +154,44 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
             [name, visit.clock.end(Some(license.expires))].into_iter()
         };
 
-        if license.losses.is_empty() {
-            rows.push(license_cells().chain([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]).collect());
+        let mut losses: Vec<[Cell; 3]> = license.losses.iter().map(loss_cells).collect();
+        if losses.is_empty() {
+            losses.push([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]);
         }
-        rows.extend(license.losses.iter().map(|loss| license_cells().chain(loss_cells(loss)).collect()));
+        let row = |loss| license_cells().chain(loss).chain([Cell::links(buttons(visit, license))]).collect();
+        rows.extend(losses.into_iter().map(row));
     }
 
-    let table = Table::new(&["License", "Expires", "What is lost", "Peak use", "Without renewal"], rows);
+    let table = Table::new(&["License", "Expires", "What is lost", "Peak use", "Without renewal", "Actions"], rows);
     Section::new("Expiring licenses")
         .block(table.or("No license expires in this time."))
         .blocks(period_form::truncation(licenses.len(), MAX_ROWS, "licenses"))
+}
+
+/// Returns the actions for an expiring license. Renew stands out if what remains would not be enough.
+fn buttons(visit: &Visit, license: &ExpiringLicense) -> Vec<Link> {
+    if let Some(source) = license.sources.first() {
+        return vec![source_button(visit, source)];
+    }
+
+    let is_short = license.verdict.as_ref().is_some_and(|verdict| verdict.result == Sufficiency::Short);
+    let mut buttons = visit.actions(&["renew-license"], &license.id);
+    for renew in &mut buttons {
+        renew.is_primary = is_short && license.acceptance.is_none();
+    }
+    if license.acceptance.is_some() {
+        buttons.extend(visit.actions(&["withdraw-acceptance"], &license.id));
+    } else if !license.losses.is_empty() && visit.rules.accepts_expiries() {
+        buttons.extend(visit.actions(&["accept-expiry"], &license.id));
+    }
+    buttons
+}
+
+/// The licenses of a source are renewed on its own server, so there is only its page to offer.
+fn source_button(visit: &Visit, source: &str) -> Link {
+    let mut button = Link::new("Inspect", visit.page("source").with("name", source));
+    button.object = readable(source);
+    button
 }
 
 /// Returns the cells of the columns "What is lost", "Peak use" and "Without renewal".
@@ -209,7 +261,7 @@ fn seats(seats: &SeatDemand, chart: Result<Block>) -> Section {
         ("Licensed", Cell::number(seats.count)),
         ("Most held at once", Cell::number(seats.peak_used)),
         ("True denials", Cell::number(seats.true_denials).note(users.unwrap_or_default())),
-        ("Waiting time", Cell::figure(format!("{} hours", hours_text(seats.waited_ms))).note(waiters(seats.served))),
+        ("Waiting time", Cell::figure(format!("{} hours", hours(seats.waited_ms))).note(waiters(seats.served))),
     ];
 
     let section = Section::new(&format!("Seats of {}", seats.product)).half();
@@ -251,7 +303,7 @@ fn levels(levels: &[SeatLevel]) -> Table {
             if range.len() == 1 { first.seats.to_string() } else { format!("{}–{}", first.seats, last.seats) };
         let ms = range.iter().map(|level| level.ms).fold(0, u64::saturating_add);
         let covers = Cell::bar(&percent_text(last.covered_ppm), last.covered_ppm);
-        Some(vec![Cell::text(seats), Cell::figure(hours_text(ms)), covers])
+        Some(vec![Cell::text(seats), Cell::figure(hours(ms)), covers])
     });
     Table::new(&["Seats held", "Hours", "Covers"], rows)
 }

@@ -5,7 +5,7 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{
-    self, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, UsageAdjustment, hours_text, percent_text,
+    self, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, UsageAdjustment, percent_text,
 };
 use quartermaster_types::quantity::human;
 
@@ -13,7 +13,7 @@ use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use super::{missing_data, period, pools};
 use crate::api::Result;
 use crate::url::Url;
-use crate::view::{Block, Cell, Choice, Control, Input, Page, Section, Table, Tone, grouped};
+use crate::view::{Block, Cell, Choice, Control, Input, Page, Section, Table, Tone, grouped, hours};
 use crate::visit::Visit;
 
 /// Maximum number of seat types to choose from.
@@ -72,7 +72,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let notes = period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]);
     page = page
         .lead(&format!("Who used how much from {from} to {to}"))
-        .actions([period_form::csv_link(visit, "export/statement.csv")])
+        .links([period_form::csv_link(visit, "export/statement.csv")])
         .section(Section::new("").block(totals(&statement)).blocks(notes.map(Block::Notice)))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
         .section(missing_data::section(&statement.missing_data))
@@ -103,7 +103,7 @@ fn totals(statement: &Statement) -> Block {
     let mut tiles = Vec::from_iter(total_cost(statement).map(|total| ("Total cost", total)));
     for (label, coverage, total) in [
         ("Total volume", &statement.volume_coverage, Cell::bytes(statement.used_bytes)),
-        ("Seat-hours", &statement.seat_coverage, Cell::figure(hours_text(held_ms))),
+        ("Seat-hours", &statement.seat_coverage, Cell::figure(hours(held_ms))),
     ] {
         if let Some(coverage) = coverage {
             tiles.push((label, if coverage.days > 0 { total } else { Cell::text("No data") }));
@@ -223,13 +223,12 @@ fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
 fn holders(title: &str, head: &str, unnamed: &str, holders: &[StatementHolder]) -> Section {
     let row = |holder: &StatementHolder| {
         let name = Cell::text(holder.name.as_deref().unwrap_or(unnamed));
-        let cells =
-            [name, Cell::figure(hours_text(holder.worker_ms.unwrap_or(holder.held_ms))), share(holder.share_ppm)];
+        let cells = [name, Cell::figure(hours(holder.worker_ms.unwrap_or(holder.held_ms))), share(holder.share_ppm)];
         cells.into_iter().chain(holder.cost_cents.map(cost)).collect()
     };
 
-    let hours = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "Worker-hours" } else { "Seat-hours" };
-    let mut heads = vec![head, hours, "Share"];
+    let unit = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "Worker-hours" } else { "Seat-hours" };
+    let mut heads = vec![head, unit, "Share"];
     if holders.iter().any(|holder| holder.cost_cents.is_some()) {
         heads.push("Cost");
     }

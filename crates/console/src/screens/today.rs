@@ -4,40 +4,34 @@ use std::cmp::Reverse;
 
 use quartermaster_presentation::health::{self, Digest, Row};
 use quartermaster_types::api::{
-    self as api, Cluster, Forecast, ForecastKind, Message, Pool, SeatType, Severity, Slave,
+    self as api, Cluster, Forecast, ForecastKind, LicensedUse, Message, Pool, SeatType, Severity, Slave, Stack,
 };
 
 use super::{attention, first_steps, license_use, licenses, pools, seats, sources, usage};
 use crate::api::Result;
 use crate::list::List;
 use crate::url::Url;
-use crate::view::{Block, Cell, Page, Section, Table, sentence};
+use crate::view::{Block, Cell, Page, Section, Table, Width, sentence};
 use crate::visit::Visit;
 
 /// Number of rows in each short list.
 const SHORT_LIST_ROWS: usize = 5;
+/// Maximum number of stacks whose tiles fit beside the chart.
+const MAX_STACKS_BESIDE_CHART: usize = 2;
 /// Maximum number of seat types that are searched for the scarcest ones.
 const MAX_SEAT_TYPES: usize = 1_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let short_list = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", SHORT_LIST_ROWS);
     let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
-    let stacks = pools::stacks(visit).await?;
+    let mut stacks = pools::stacks(visit).await?;
+    let mut uses = license_use::all(visit).await?;
     let slave_count = visit.api.get::<api::Page<Slave>>(short_list("slaves", "")).await?.total.unwrap_or(0) as u64;
 
     // The scarcest seat types have the longest queues, and then the fewest available seats.
     let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", MAX_SEAT_TYPES)).await?.items;
     seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.available));
     seats.truncate(SHORT_LIST_ROWS);
-
-    let active = stacks.iter().filter(|stack| stack.active);
-    let tiles = active.take(SHORT_LIST_ROWS).map(|stack| {
-        ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(format!("Stack {}", stack.id)))
-    });
-    let tiles = tiles.chain([
-        ("Day ends", visit.clock.end(Some(cluster.day_ends))),
-        ("Known slaves", Cell::number(slave_count).link(visit.page("pools"))),
-    ]);
 
     let fullest: api::Page<Pool> = visit.api.get(short_list("pools", "fullest")).await?;
     let has_pools = fullest.items.iter().any(|pool| pool.active);
@@ -59,21 +53,52 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         return Ok(page
             .section(first_steps)
             .section(needs_attention(visit))
-            .section(license_use::by_vendor(visit).await?)
+            .section(license_use::by_vendor(visit, uses))
             .section(has_pools.then_some(pools))
             .section((!seats.is_empty()).then_some(held))
             .section(forecast(visit).await));
     }
 
+    stacks.retain(|stack| stack.active);
+    stacks.truncate(SHORT_LIST_ROWS);
+    let tiles = stack_tiles(visit, &stacks, &mut uses).into_iter().chain([
+        ("Day ends", visit.clock.end(Some(cluster.day_ends))),
+        ("Known slaves", Cell::number(slave_count).link(visit.page("pools"))),
+    ]);
+    let chart = chart(visit, slave_count).await;
+    let is_beside_chart = chart.is_some() && stacks.len() <= MAX_STACKS_BESIDE_CHART;
+    let width = if is_beside_chart { Width::Narrow } else { Width::Full };
+
     Ok(page
-        .section(Section::new("").block(Block::tiles(tiles)))
+        .section(Section::new("").width(width).block(Block::tiles(tiles)))
+        .section(chart)
         .section(needs_attention(visit))
-        .section(license_use::by_vendor(visit).await?)
-        .section(sources)
+        .section(license_use::by_vendor(visit, uses))
         .section(pools)
         .section(held)
-        .section(Section::new("Last 48 hours").block(usage::hours(visit).await))
+        .section(sources)
         .section(forecast(visit).await))
+}
+
+/// Returns a tile for each stack, and removes these stacks from `uses`, so that no volume is shown twice.
+fn stack_tiles(visit: &Visit, stacks: &[Stack], uses: &mut Vec<LicensedUse>) -> Vec<(&'static str, Cell)> {
+    let tile = |stack: &Stack| {
+        let note = license_use::take_stack(visit, uses, &stack.id);
+        ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(note))
+    };
+    stacks.iter().map(tile).collect()
+}
+
+/// Charts the last hours, unless the site meters no volume.
+async fn chart(visit: &Visit, slave_count: u64) -> Option<Section> {
+    let chart = usage::hours(visit).await;
+    if slave_count == 0 && matches!(chart, Ok(Block::Empty(_))) {
+        return None;
+    }
+
+    let mut section = Section::new("Last 48 hours").width(Width::Wide).block(chart);
+    "Reported per hour".clone_into(&mut section.note);
+    Some(section)
 }
 
 fn needs_attention(visit: &Visit) -> Option<Section> {
@@ -83,7 +108,7 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
     }
 
     let digest = Digest::new(items, visit.clock.now);
-    let section = Section::new("Needs attention").block(Block::Table(attention::table(visit, &digest.rows)));
+    let section = Section::new(attention::title(items)).block(Block::Table(attention::table(visit, &digest.rows)));
     Some(section.blocks(attention::link_to_omitted(visit, &digest).map(|link| Block::Links(vec![link]))))
 }
 

@@ -1,8 +1,10 @@
 //! Cells, each of which displays one value: text, a number, a state, a meter or buttons.
 
+use std::ops::Range;
+
 use askama::Template;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::Timestamp;
+use quartermaster_types::api::{Timestamp, hours_text};
 use quartermaster_types::{duration, quantity};
 use serde_json::Value;
 
@@ -46,7 +48,7 @@ pub(crate) struct Link {
     pub(crate) url: Url,
     /// The object that the button acts on, for screen readers.
     pub(crate) object: String,
-    pub(super) is_primary: bool,
+    pub(crate) is_primary: bool,
     pub(crate) is_dangerous: bool,
     /// The reason why the button is disabled.
     pub(crate) disabled: Option<String>,
@@ -76,6 +78,8 @@ pub(crate) struct Cell {
 enum Look {
     #[default]
     Text,
+    /// The text before a subject, the subject, and the rest.
+    Headline(Prose, Prose, Prose),
     Number,
     Code,
     Time,
@@ -91,6 +95,12 @@ impl Cell {
     pub(crate) fn text(text: impl AsRef<str>) -> Cell {
         let text = text.as_ref();
         Cell { text: if text.is_empty() { MISSING.to_owned() } else { readable(text) }, ..Cell::default() }
+    }
+
+    /// Shows a sentence whose subject stands out.
+    pub(crate) fn headline(text: &str, subject: Range<usize>) -> Cell {
+        let [before, after] = [&text[..subject.start], &text[subject.end..]].map(Prose::plain);
+        Cell { look: Look::Headline(before, Prose::plain(&text[subject]), after), ..Cell::text(text) }
     }
 
     pub(crate) fn names(names: impl IntoIterator<Item = impl ToString>) -> Cell {
@@ -182,28 +192,23 @@ impl Cell {
         Cell::meter(used, total, &format!("{} of {}", grouped(used), grouped(total)))
     }
 
-    /// Shows the use of a license. Only an excess is highlighted, because a site may rightly use all that it has bought.
-    pub(crate) fn licensed(text: &str, used: u64, limit: u64) -> Cell {
-        let percent = u128::from(used) * 100 / u128::from(limit.max(1));
-        let look = if used > limit { Look::Meter(100, Tone::Bad) } else { Look::Meter(percent, Tone::Info) };
-        Cell { look, ..Cell::text(text) }
-    }
-
-    /// Shows a text above a bar. The percentage is appended to the text, unless `total` is 0 or it is 1,000% or more.
-    fn meter(used: u64, total: u64, text: &str) -> Cell {
-        let percent = (u128::from(used) * 100).checked_div(total.into());
-        let (filled, tone) = match percent.unwrap_or(0) {
+    /// Shows a text above a bar, whose color says whether the total is nearly used up or exceeded.
+    pub(crate) fn gauge(text: &str, used: u64, total: u64) -> Cell {
+        let (filled, tone) = match u128::from(used) * 100 / u128::from(total.max(1)) {
             _ if used > total => (100, Tone::Bad),
             filled @ NEARLY_FULL.. => (filled, Tone::Warning),
             filled => (filled, Tone::Info),
         };
-
-        let text = match percent {
-            Some(percent) if percent < 1_000 => format!("{text} · {percent}%"),
-            _ => text.to_owned(),
-        };
         let fullness_ppm = i128::from(used) * 1_000_000 / i128::from(total.max(1));
         Cell { look: Look::Meter(filled, tone), ..Cell::text(text) }.amount(fullness_ppm)
+    }
+
+    /// Like [`Cell::gauge`], but appends the percentage to the text, unless `total` is 0 or it is 1,000% or more.
+    fn meter(used: u64, total: u64, text: &str) -> Cell {
+        match (u128::from(used) * 100).checked_div(total.into()) {
+            Some(percent @ ..1_000) => Cell::gauge(&format!("{text} · {percent}%"), used, total),
+            _ => Cell::gauge(text, used, total),
+        }
     }
 
     /// Shows a box for each day. A day is given as its date and whether it was over quota.
@@ -285,6 +290,13 @@ pub(crate) fn joined(names: impl IntoIterator<Item = impl ToString>) -> String {
 /// Formats a number with commas between its thousands.
 pub(crate) fn grouped(number: u64) -> String {
     if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
+}
+
+/// Formats milliseconds as hours, with two decimals and commas between the thousands.
+pub(crate) fn hours(ms: u64) -> String {
+    let text = hours_text(ms);
+    let (whole, decimals) = text.split_once('.').unwrap_or_default();
+    format!("{}.{decimals}", grouped(whole.parse().unwrap_or_default()))
 }
 
 /// Converts an API name to words: `quota_bytes` becomes "Quota", and `not_yet_valid` becomes "Not yet valid".

@@ -12,6 +12,8 @@ pub(crate) struct Form {
     pub(crate) is_post: bool,
     pub(crate) address: String,
     pub(crate) hidden: Vec<(String, String)>,
+    /// Inputs that are hidden until the user asks to change them.
+    pub(crate) collapsed: Vec<Input>,
     pub(crate) inputs: Vec<Input>,
     pub(crate) button: &'static str,
     pub(crate) is_dangerous: bool,
@@ -19,6 +21,8 @@ pub(crate) struct Form {
     pub(crate) cancel: Option<Url>,
 }
 
+#[derive(Template)]
+#[template(path = "input.html")]
 pub(crate) struct Input {
     pub(crate) name: String,
     pub(crate) label: String,

@@ -12,13 +12,13 @@ mod sorting;
 mod table;
 
 use askama::filters::HtmlSafe;
-pub(super) use cell::{Cell, Link, Tone, grouped, joined, readable, sentence, words};
+pub(super) use cell::{Cell, Link, Tone, grouped, hours, joined, readable, sentence, words};
 pub(super) use chart::{Bar, Chart, Unit};
 pub(super) use clock::Clock;
 pub(super) use form::{Choice, Control, Form, Input};
 pub(super) use notice::Notice;
 pub(super) use page::{
-    Block, Frame, Menu, Page, Preset, ScreenGroup, ScreenLink, Section, Summary, bare_page, framed_page,
+    Block, Frame, Menu, Page, Preset, ScreenGroup, ScreenLink, Section, Summary, Width, bare_page, framed_page,
 };
 pub(super) use prose::Prose;
 pub(super) use sorting::Sorting;
@@ -28,6 +28,7 @@ pub(super) use table::Table;
 impl HtmlSafe for Cell {}
 impl HtmlSafe for Chart {}
 impl HtmlSafe for Form {}
+impl HtmlSafe for Input {}
 impl HtmlSafe for Link {}
 impl HtmlSafe for Notice {}
 impl HtmlSafe for Prose {}

@@ -20,11 +20,16 @@ pub(crate) struct Notice {
 
 impl Notice {
     pub(crate) fn new(tone: Tone, text: impl AsRef<str>) -> Notice {
-        Notice { tone, text: Prose::message(text.as_ref()), more: Vec::new(), link: None }
+        Notice { tone, text: Prose::plain(text.as_ref()), more: Vec::new(), link: None }
     }
 
-    pub(crate) fn more(mut self, text: impl AsRef<str>) -> Notice {
-        self.more.push(Prose::message(text.as_ref()));
+    pub(crate) fn more(self, text: impl AsRef<str>) -> Notice {
+        self.prose(Prose::plain(text.as_ref()))
+    }
+
+    /// Like [`Notice::more`], for a text that may have markup.
+    pub(crate) fn prose(mut self, text: Prose) -> Notice {
+        self.more.push(text);
         self
     }
 
@@ -45,11 +50,12 @@ impl From<Problem> for Notice {
             );
         }
 
-        let values = problem.error.numbers.to_string();
-        let prose = |text: &str| Prose::message(&sentence(text)).quoting(&values);
-        let mut notice = Notice { tone: Tone::Bad, text: prose(&problem.message), more: Vec::new(), link: None };
+        let message = sentence(&problem.message);
+        let is_refusal = problem.refusal().is_some();
+        let text = if is_refusal { Prose::refusal(&message, &problem.error.numbers) } else { Prose::plain(&message) };
+        let mut notice = Notice { tone: Tone::Bad, text, more: Vec::new(), link: None };
         if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
-            notice.more.push(prose(&problem.error.hint));
+            notice = notice.prose(Prose::fixed(&sentence(&problem.error.hint)));
         }
         match problem.record {
             Some(record) => notice.link("Why?", Url::page("record").with("name", record)),

@@ -41,7 +41,19 @@ pub(crate) struct Section {
     presets: Vec<Preset>,
     links: Vec<Link>,
     blocks: Vec<Block>,
-    is_half: bool,
+    width: Width,
+    is_collapsed: bool,
+}
+
+/// The part of a row that a section takes, where there is room for two.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Width {
+    #[default]
+    Full,
+    Half,
+    /// What a wide section leaves.
+    Narrow,
+    Wide,
 }
 
 pub(crate) enum Block {
@@ -240,9 +252,17 @@ impl Section {
         Section { title: readable(title), ..Section::default() }
     }
 
-    /// Lets the section share a row with another one, where there is room.
+    pub(crate) fn width(self, width: Width) -> Section {
+        Section { width, ..self }
+    }
+
+    /// Shows only the title, until the reader opens the section.
+    pub(crate) fn collapsed(self) -> Section {
+        Section { is_collapsed: true, ..self }
+    }
+
     pub(crate) fn half(self) -> Section {
-        Section { is_half: true, ..self }
+        self.width(Width::Half)
     }
 
     pub(crate) fn links(mut self, links: impl IntoIterator<Item = Link>) -> Section {

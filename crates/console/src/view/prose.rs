@@ -1,9 +1,11 @@
 //! Running text, in which a date is never split across lines.
 //!
-//! The API's messages also have *markup*: code between backticks, and paths of the manual's pages. The template escapes
-//! every span, and a link can only lead into this node's manual.
+//! The product's fixed sentences can also have *markup*: code between backticks, and paths of the manual's pages. Any
+//! text that may contain a user's words is plain. The template escapes every span, and a link can only lead into this
+//! node's manual.
 
 use askama::Template;
+use serde_json::Value;
 
 use super::readable;
 use crate::manual;
@@ -15,7 +17,8 @@ const DATE_SHAPES: [&str; 3] = ["0000-00-00 00:00:00", "0000-00-00 00:00", "0000
 #[template(path = "prose.html")]
 pub(crate) struct Prose {
     pub(super) text: String,
-    has_markup: bool,
+    /// The offset from which the text has markup, if it has any.
+    markup_start: Option<usize>,
 }
 
 enum Span<'a> {
@@ -29,18 +32,28 @@ enum Span<'a> {
 impl Prose {
     /// Shows a text as it was written.
     pub(crate) fn plain(text: &str) -> Prose {
-        Prose { text: readable(text), has_markup: false }
+        Prose { text: readable(text), markup_start: None }
     }
 
-    /// Shows a message with its markup. An unpaired backtick must come from a user's text, and would shift all pairs.
-    pub(crate) fn message(text: &str) -> Prose {
-        Prose { has_markup: text.matches('`').count().is_multiple_of(2), ..Prose::plain(text) }
+    /// Shows a sentence with its markup. It must not contain a user's text.
+    pub(crate) fn fixed(text: &str) -> Prose {
+        Prose { markup_start: Some(0), ..Prose::plain(text) }
     }
 
-    /// Turns markup off if it could come from `values`, which the message may quote.
-    pub(crate) fn quoting(self, values: &str) -> Prose {
-        let is_ambiguous = ["`", "docs/", "quartermaster "].iter().any(|mark| values.contains(mark));
-        Prose { has_markup: self.has_markup && !is_ambiguous, ..self }
+    /// Shows the message of a refusal, which is a fixed sentence that is filled with these values and nothing else.
+    pub(crate) fn refusal(message: &str, values: &Value) -> Prose {
+        let values = values.to_string();
+        let has_marks = ["`", "docs/", "quartermaster"].iter().any(|mark| values.contains(mark));
+        if has_marks { Prose::plain(message) } else { Prose::fixed(message) }
+    }
+
+    /// Puts a plain text in front.
+    pub(crate) fn after(self, text: &str) -> Prose {
+        if text.is_empty() {
+            return self;
+        }
+        let start = readable(text) + " ";
+        Prose { markup_start: self.markup_start.map(|offset| start.len() + offset), text: start + &self.text }
     }
 
     fn spans(&self) -> Vec<Span<'_>> {
@@ -67,7 +80,7 @@ impl Prose {
         if let Some(date) = leading_date(rest) {
             return Some((Span::Date(date), date.len()));
         }
-        if !self.has_markup {
+        if self.markup_start.is_none_or(|offset| start < offset) {
             return None;
         }
 

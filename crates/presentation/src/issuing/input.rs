@@ -9,8 +9,7 @@ use super::original::end_ms;
 use super::terms::{self, Terms};
 use super::{Obstacle, ObstacleKind, Original, foreign};
 
-const FLEXNET: &str = "a license file of FlexNet or RLM cannot be installed or copied; monitor its license server as a \
-    source instead (docs/guides/flexnet.md)";
+const FLEXNET: &str = "a license file of FlexNet or RLM cannot be installed or copied";
 
 pub struct Input {
     /// The name for messages.
@@ -33,7 +32,7 @@ impl Input {
     pub fn parse(name: &str, text: &str) -> Result<Input, Obstacle> {
         let document = document::parse(text).map_err(|cause| {
             if foreign::is_flexnet_file(text) {
-                Obstacle::new(ObstacleKind::InvalidTerms, format!("{name}: {FLEXNET}"))
+                Obstacle::new(ObstacleKind::FlexNetFile, format!("{name}: {FLEXNET}"))
             } else {
                 Obstacle::new(ObstacleKind::UnknownInput, format!("{name}: {cause}"))
             }

@@ -25,6 +25,8 @@ pub use unsigned::{UnsignedLicense, scratch_key};
 
 /// Number of digits of a license's id in a message.
 const SHORT_ID_DIGITS: usize = 12;
+/// The advice for [`ObstacleKind::FlexNetFile`].
+pub const FLEXNET_HINT: &str = "monitor its license server as a source instead (docs/guides/flexnet.md)";
 
 /// What happens to one license.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -48,7 +50,8 @@ pub struct Obstacle {
 pub enum ObstacleKind {
     /// An input is neither a license file nor a response of a license API.
     UnknownInput,
-    /// The terms cannot be signed. The message needs no further hint.
+    /// An input is a license file of FlexNet or RLM, for which [`FLEXNET_HINT`] has the advice.
+    FlexNetFile,
     InvalidTerms,
     /// No new license can take the place of one that the user wants to replace.
     NoSuccessor {

@@ -8,6 +8,7 @@ mod navigation;
 mod overview;
 mod owners;
 mod pages;
+mod previews;
 mod prose;
 mod statements;
 
@@ -48,7 +49,7 @@ struct Answer {
     status: u16,
     headers: HeaderMap,
     body: String,
-    /// The body without the tags around dates, so that tests can look for whole sentences.
+    /// The body without the tags around dates and subjects, so that tests can look for whole sentences.
     text: String,
 }
 
@@ -71,8 +72,12 @@ fn issuer() -> SigningKey {
 }
 
 fn signed(claims: Value) -> String {
+    signed_as(Format::Native, claims)
+}
+
+fn signed_as(format: Format, claims: Value) -> String {
     let claims = ClaimsFile::parse(&claims.to_string()).expect("are claims");
-    sign(Format::Native, &issuer(), claims, Moment(BEGIN)).expect("can be signed")
+    sign(format, &issuer(), claims, Moment(BEGIN)).expect("can be signed")
 }
 
 fn encode(text: &str) -> String {
@@ -87,6 +92,12 @@ fn unescape(html: &str) -> String {
 
 fn between<'a>(text: &'a str, begin: &'a str, end: &'a str) -> impl Iterator<Item = &'a str> {
     text.split(begin).skip(1).filter_map(move |rest| rest.split(end).next())
+}
+
+fn without_tags(html: &str, open: &str, close: &str) -> String {
+    let mut parts = html.split(open);
+    let start = parts.next().unwrap_or_default().to_owned();
+    parts.fold(start, |text, part| text + &part.replacen(close, "", 1))
 }
 
 impl Answer {
@@ -169,9 +180,8 @@ impl Desk {
             }
         };
         let (headers, body) = (response.headers.into_iter().collect(), String::from_utf8(bytes).expect("is text"));
-        let mut parts = body.split("<span class=\"date\">");
-        let start = parts.next().unwrap_or_default().to_owned();
-        let text = parts.fold(start, |text, part| text + &part.replacen("</span>", "", 1));
+        let text = without_tags(&body, "<span class=\"date\">", "</span>");
+        let text = without_tags(&text, "<b class=\"subject\">", "</b>");
         Answer { target: target.to_owned(), status: response.status.as_u16(), headers, body, text }
     }
 

@@ -1,9 +1,10 @@
 //! What the console emphasizes and omits, and the periods that it compares.
 
+use quartermaster_core::domain::license::Format;
 use serde_json::json;
 
 use super::super::fixture::{BEGIN, stamp};
-use super::{Answer, Desk, PASSWORD, between};
+use super::{Answer, Desk, PASSWORD, between, signed_as};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
@@ -23,7 +24,7 @@ impl Desk {
 
 impl Answer {
     #[track_caller]
-    fn section(&self, title: &str) -> &str {
+    pub(super) fn section(&self, title: &str) -> &str {
         let heading = format!("<h2><bdi>{title}</bdi>");
         let found = between(&self.text, "<section", "</section>").find(|section| section.contains(&heading));
         found.unwrap_or_else(|| panic!("no section {title}: {}", self.text))
@@ -96,6 +97,74 @@ async fn today_lists_each_problem_once_and_omits_distant_expiries() {
     assert_eq!(texts.map(|text| main.matches(text).count()), [1, 1, 1, 0], "{main}");
     assert!(page.section("Forecast").contains("License Later"));
     assert!(desk.read("forecast").await.to_string().contains("License Distant"));
+}
+
+#[tokio::test]
+async fn today_shows_a_volume_once_and_colors_a_limit_that_is_nearly_reached() {
+    let desk = Desk::new().await;
+    for (format, claims) in [
+        (Format::Splunk, json!({"quota": "50GB"})),
+        (Format::Redis, json!({"shards_limit": 24, "expiration_date": "2030-01-01"})),
+    ] {
+        desk.act("install-license", &[("text", &signed_as(format, claims))]).await;
+    }
+
+    for (sequence, shards, tone) in [(1, 12, "info"), (2, 23, "warning"), (3, 25, "bad")] {
+        desk.api("POST", "usage", json!({"slave": "cache", "sequence": sequence, "levels": {"shards": shards}})).await;
+        let page = desk.get("/ui/").await;
+        let tile = format!("{shards} of 24 shards</span><svg class=\"meter {tone}\"");
+        assert!(page.section("Licenses in use").contains(&tile), "{}", page.text);
+        assert_eq!(page.text.matches("3 GB of 150 GB").count(), 1);
+        page.is(200, "Splunk stack enterprise");
+    }
+}
+
+#[tokio::test]
+async fn headlines_emphasize_their_subject() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Soon", "quota": "50GB", "expires": "2026-12-10"})).await;
+    let id = desk.read("licenses?search=Soon").await["items"][0]["id"].as_str().unwrap()[..8].to_owned();
+    let page = desk.get("/ui/").await;
+    let subjects: Vec<&str> = between(page.body.split_once("<main").unwrap().1, "\"subject\">", "</b>").collect();
+    for subject in ["Pool web", "review", &format!("License Soon ({id})")] {
+        assert!(subjects.contains(&subject), "{subjects:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_note_does_not_count_as_needing_attention() {
+    let desk = Desk::new().await;
+    let page = desk.get("/ui/").await;
+    let (notes, problems): (Vec<&str>, Vec<&str>) =
+        rows(page.section("Needs attention")).into_iter().partition(|row| row.contains(">Note<"));
+    assert_eq!([problems.len(), notes.len()], [2, 1], "{}", page.text);
+    page.is(200, ">2 items need attention<");
+}
+
+#[tokio::test]
+async fn each_row_of_renewals_has_its_actions() {
+    let mut desk = Desk::new().await;
+    desk.install(json!({"label": "Needed", "quota": "50GB", "expires": "2026-12-10"})).await;
+    desk.install(json!({"label": "Spare", "seats": [{"type": "cad", "count": 1}], "expires": "2026-12-20"})).await;
+    desk.report(2, 120).await;
+    desk.go_to(DAY).await;
+    let buttons = async |desk: &Desk| -> Vec<String> {
+        let page = desk.get("/ui/renewals").await;
+        let links = between(page.section("Expiring licenses"), "<a class=\"", "?name=");
+        links.map(|link| link.replace("\" href=\"/ui/do/", " ")).collect()
+    };
+    let spare = ["button renew-license", "button accept-expiry"];
+    assert_eq!(buttons(&desk).await, [["button primary renew-license", "button accept-expiry"], spare].concat());
+    let page = desk.get("/ui/renewals?period=this-month").await;
+    assert!(page.text.contains("is incomplete") && !page.text.contains("partly covered"), "{}", page.text);
+
+    let id = desk.read("licenses?search=Spare").await["items"][0]["id"].as_str().unwrap().to_owned();
+    desk.act(&format!("accept-expiry?name={id}"), &[]).await;
+    assert_eq!(buttons(&desk).await[2..], ["button renew-license", "button withdraw-acceptance"]);
+
+    desk.api("POST", "users", json!({"name": "u", "password": PASSWORD, "roles": ["viewer"]})).await;
+    desk.sign_in("u").await;
+    assert_eq!(buttons(&desk).await, [""; 0]);
 }
 
 #[tokio::test]
@@ -313,7 +382,10 @@ async fn a_page_shows_its_own_items_even_if_the_overview_only_counts_them() {
     assert!(own.contains("Pool team-01 is over its quota") && own.contains("Raise quota"), "{own}");
     assert!(!own.contains("team-09") && !own.contains("More pools"), "{own}");
     let namesake = desk.get("/ui/slave?name=team-01").await;
-    assert!(!namesake.text.contains("<bdi>Needs attention"), "a slave does not get the items of a pool");
+    assert!(
+        !namesake.text.split_once("<main").unwrap().1.contains("Pool team-01 "),
+        "a slave does not get the items of a pool"
+    );
 
     desk.report(100, 500).await;
     for target in ["/ui/usage", "/ui/pools?pools.stack=enterprise"] {
@@ -322,7 +394,7 @@ async fn a_page_shows_its_own_items_even_if_the_overview_only_counts_them() {
 
     desk.go_to(2 * DAY).await;
     let page = desk.get("/ui/slave?name=team-07").await;
-    let own = rows(page.section("Needs attention"));
+    let own = rows(page.section("Notes"));
     assert!(own.len() == 2 && own.iter().all(|row| row.contains("Slave team-07 ")), "{own:?}");
 }
 
@@ -335,9 +407,11 @@ async fn the_pages_of_seat_types_and_sources_show_their_own_items() {
         let reading = json!({"kind": "splunk", "problem": "timeout"}).to_string();
         desk.cluster.ask_as("admin", "POST", &format!("/api/v1/sources/{name}/readings"), &reading).await;
 
-        for (page, text) in [("seat-type", "buy more seats"), ("source", "cannot read it")] {
+        for (page, title, text) in
+            [("seat-type", "Notes", "buy more seats"), ("source", "Needs attention", "cannot read it")]
+        {
             let page = desk.get(&format!("/ui/{page}?name={name}")).await;
-            let own = rows(page.section("Needs attention"));
+            let own = rows(page.section(title));
             assert!(own.len() == 1 && own[0].contains(text), "{own:?}");
         }
     }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Desk, between, encode, unescape};
+use super::{Desk, PASSWORD, between, encode, signed, unescape};
 
 #[tokio::test]
 async fn dates_are_kept_on_one_line() {
@@ -15,13 +15,37 @@ async fn dates_are_kept_on_one_line() {
 }
 
 #[tokio::test]
-async fn errors_show_code_without_backticks() {
-    let desk = Desk::new().await;
-    desk.get("/ui/statement?from=2026-11-22&to=2026-11-01").await.is(400, "later than <code>to</code>");
+async fn hints_and_refusals_show_code_without_backticks() {
+    let mut desk = Desk::new().await;
+    let form = desk.get("/ui/do/install-license").await;
+    let damaged = signed(json!({"quota": "1GB"})).replace("-----END", "");
+    desk.send(&form, &[("text", &damaged)]).await.is(400, "<code>quartermaster license sign</code>");
+    desk.send(&form, &[("text", "{}")]).await.is(400, "<a href=\"/ui/manual/guides/licenses.md\">the manual</a>");
 
-    let form = desk.get("/ui/do/bind-seats").await;
-    for (spare, shown) in [("<b>docs/a.md", "<code>&#60;b&#62;docs/a.md</code>"), ("a`b", "`a`b`")] {
-        desk.send(&form, &[("type", "x"), ("source", "x"), ("feature", "x"), ("spare", spare)]).await.is(400, shown);
+    desk.api("POST", "users", json!({"name": "u", "password": PASSWORD, "roles": ["viewer"]})).await;
+    desk.sign_in("u").await;
+    desk.get("/ui/do/create-pool").await.is(403, "<code>edit_pools</code>");
+}
+
+#[tokio::test]
+async fn labels_and_input_stay_text_in_warnings_and_errors() {
+    let desk = Desk::new().await;
+    let label = "see docs/concepts.md, `x`, or run quartermaster status";
+
+    desk.install(json!({"label": label, "seats": [{"type": "cad", "count": 1}], "expires": "2026-12-10"})).await;
+    let id = desk.read("licenses?search=concepts").await["items"][0]["id"].as_str().unwrap().to_owned();
+    let renewal = signed(json!({"seats": [{"type": "cad", "count": 1}], "expires": "2027-12-10"}));
+    let preview = desk.send(&desk.get("/ui/do/install-license").await, &[("text", &renewal)]).await;
+    assert!(unescape(preview.section("Consequences")).contains(label), "{}", preview.text);
+    assert!(unescape(desk.get("/ui/").await.section("Needs attention")).contains(label));
+
+    let renew = desk.get(&format!("/ui/do/renew-license?name={id}")).await;
+    let refused = desk.send(&renew, &[("text", &signed(json!({"quota": "1GB"})))]).await;
+    let bind = desk.get("/ui/do/bind-seats").await;
+    let invalid = desk.send(&bind, &[("type", "x"), ("source", "x"), ("feature", "x"), ("spare", label)]).await;
+    for page in [refused, invalid] {
+        let error = between(&page.text, "<strong role=\"alert\">", "</strong>").last().unwrap();
+        assert!(!error.contains('<') && unescape(error).contains(label), "{error}");
     }
 }
 

@@ -57,6 +57,7 @@ async fn both_screens_show_missing_data_as_text() {
     for screen in ["statement", "renewals"] {
         let page = desk.get(&format!("/ui/{screen}?from=2026-11-22&to=2026-11-22")).await;
         page.is(200, "was not counted: deleted");
+        page.is(200, "class=\"notice warning\"");
         assert!(!page.text.contains("/log/<b>"), "{}", page.text);
     }
 }
@@ -122,7 +123,7 @@ async fn the_period_is_in_the_heading_and_caveats_follow_the_result() {
     let desk = after_two_days().await;
     for (screen, result) in [("statement", "Total volume"), ("renewals", "Expiring licenses")] {
         let page = desk.get(&format!("/ui/{screen}?period=last-quarter")).await;
-        let order = ["2026-07-01 to 2026-09-30", "Period: Last quarter", "<section", result, "only partly covered"];
+        let order = ["2026-07-01 to 2026-09-30", "Period: Last quarter", "<section", result, "is not available"];
         assert!(order.map(|text| page.text.find(text).expect(text)).is_sorted(), "{}", page.text);
     }
 }

@@ -84,10 +84,9 @@ impl Import {
         }
 
         if let Some(old) = find(&self.replaced).filter(|old| plan.keeps(old)) {
-            let mut problem = Problem::bad_input(format!("{} would stay installed", name_and_id(old)));
-            "if the input still has it, remove it on the vendor's server first; to keep it, use Install or Renew"
-                .clone_into(&mut problem.error.hint);
-            return Err(problem);
+            let hint =
+                "if the input still has it, remove it on the vendor's server first; to keep it, use Install or Renew";
+            return Err(Problem::bad_input(format!("{} would stay installed", name_and_id(old))).hint(hint));
         }
         Ok(())
     }

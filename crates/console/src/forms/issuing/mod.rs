@@ -13,7 +13,7 @@ pub(super) mod upload;
 use hyper::StatusCode;
 pub(super) use proposal::Proposal;
 use quartermaster_core::signing::SignError;
-use quartermaster_presentation::issuing::{Obstacle, ObstacleKind, name_and_id};
+use quartermaster_presentation::issuing::{FLEXNET_HINT, Obstacle, ObstacleKind, name_and_id};
 use quartermaster_types::api::License;
 
 use super::Values;
@@ -56,15 +56,13 @@ pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values)
 
 /// Returns the error for an input of the form Renew that has nothing to do with its license.
 pub(super) fn not_a_renewal(old: &License) -> Problem {
-    let mut problem = Problem::bad_input(format!("no license in the input can renew {}", name_and_id(old)));
-    "to add it as another license, use Install".clone_into(&mut problem.error.hint);
-    problem
+    Problem::bad_input(format!("no license in the input can renew {}", name_and_id(old)))
+        .hint("to add it as another license, use Install")
 }
 
 fn too_many() -> Problem {
-    Problem::bad_input(format!(
-        "the console installs at most {MAX_CHANGES} licenses at a time; for more, run `quartermaster license issue`"
-    ))
+    Problem::bad_input(format!("the console installs at most {MAX_CHANGES} licenses at a time"))
+        .hint("for more, run `quartermaster license issue`")
 }
 
 /// Runs parsing, signing or key generation on a thread that serves no requests.
@@ -89,6 +87,7 @@ impl From<Obstacle> for Problem {
     fn from(obstacle: Obstacle) -> Problem {
         let hint = match obstacle.kind {
             ObstacleKind::UnknownInput => "see docs/guides/licenses.md for what to request from each vendor's server",
+            ObstacleKind::FlexNetFile => FLEXNET_HINT,
             ObstacleKind::NoSuccessor { .. } | ObstacleKind::Gap => "to keep both licenses, use Install or Renew",
             ObstacleKind::TwoServers => "upload one, and monitor the other server as a source (docs/guides/sources.md)",
             ObstacleKind::Contradiction => "upload only the newer one",
@@ -99,8 +98,6 @@ impl From<Obstacle> for Problem {
             | ObstacleKind::PossibleDouble { .. }
             | ObstacleKind::AccountLimit => "",
         };
-        let mut problem = Problem::bad_input(obstacle.message);
-        hint.clone_into(&mut problem.error.hint);
-        problem
+        Problem::bad_input(obstacle.message).hint(hint)
     }
 }

@@ -14,10 +14,10 @@ use super::copies::Question;
 use super::{blocking, internal};
 use crate::api::{Call, Problem, Result, body};
 use crate::forms::action::{Action, fingerprint};
-use crate::forms::{acceptance, preview};
+use crate::forms::{acceptance, installation, preview};
 use crate::screens::licenses;
 use crate::url::Url;
-use crate::view::{Block, Cell, Input, Notice, Section, Table, Tone, joined, sentence};
+use crate::view::{Block, Cell, Input, Notice, Prose, Section, Table, Tone, joined, sentence};
 use crate::visit::Visit;
 
 #[derive(Default)]
@@ -116,12 +116,9 @@ impl Proposal {
             url = url.with("instead_of", "");
         }
         let (response, warnings) = self.judge(visit, url).await?;
-        let effects = preview::effects(visit, action, &response).await;
-        Ok(preview::consequences(&acceptance::without_command(action, warnings))
-            .into_iter()
-            .chain([list])
-            .chain(effects)
-            .collect())
+        let mut sections = Vec::from_iter(preview::consequences(&acceptance::without_command(action, warnings)));
+        sections.extend(installation::sections(visit, list, &response).await);
+        Ok(sections)
     }
 
     fn notices(&self, visit: &Visit) -> Vec<Notice> {
@@ -146,8 +143,9 @@ impl Proposal {
             ));
         }
         if !visit.may(Right::ManageTrust) {
-            let notice = Notice::new(Tone::Bad, "You cannot confirm this without the `manage_trust` permission.");
-            notices.push(notice.more("The cluster has to trust a new key. Ask an administrator to submit this form."));
+            let reason = Prose::fixed("The cluster has to trust a new key, which needs the `manage_trust` permission.");
+            let notice = Notice::new(Tone::Bad, "You cannot confirm this.").prose(reason);
+            notices.push(notice.more("Ask an administrator to submit this form."));
         } else if self.fingerprint().is_none() {
             notices.push(Notice::new(Tone::Warning, "This needs your decision.").more("Choose below to continue."));
         }

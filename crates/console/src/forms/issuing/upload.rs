@@ -33,11 +33,9 @@ pub(in crate::forms) fn keep_newest(values: &mut Values) {
 }
 
 pub(in crate::forms) fn too_large() -> Problem {
-    let message = format!(
-        "the console takes about {} KB at a time; for a larger input, run `quartermaster license issue --from FILE`",
-        MAX_UPLOAD_BYTES >> 10
-    );
+    let message = format!("the console takes about {} KB at a time", MAX_UPLOAD_BYTES >> 10);
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message)
+        .hint("for a larger input, run `quartermaster license issue --from FILE`")
 }
 
 /// Returns the vendors' inputs. If the input is for the API to verify instead, leaves it in [`TEXT`] and returns `None`.
