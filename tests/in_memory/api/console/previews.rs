@@ -65,7 +65,7 @@ async fn an_equal_renewal_that_starts_on_time_has_only_details() {
     let id = desk.read("licenses?search=Soon").await["items"][0]["id"].as_str().unwrap().to_owned();
     let preview =
         desk.preview(&format!("renew-license?name={id}"), json!({"quota": "50GB", "starts": "2026-12-11"})).await;
-    preview.divides(&["What changes"], &[">Expired<"]);
+    preview.divides(&["50 GB a day"], &[">Expired<", ">Before<"]);
     assert!(!preview.text.contains("had been in effect"), "{}", preview.text);
 }
 
