@@ -389,7 +389,9 @@ impl<'a> Draft<'a> {
             && preview.as_ref().is_ok_and(|sections| !sections.is_empty())
             && !self.proposal.as_ref().is_some_and(Proposal::changes_nothing);
         if previews_license {
-            page = page.lead("Nothing is installed until you confirm this preview.");
+            let renewal = " The old license stays valid until it expires, unless it is shown as replaced.";
+            let renewal = if self.action.id == RENEW_ACTION { renewal } else { "" };
+            page = page.lead(&format!("Nothing is installed until you confirm this preview.{renewal}"));
         }
 
         let page = match preview {

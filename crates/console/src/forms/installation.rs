@@ -5,7 +5,7 @@
 use quartermaster_api::response::Response;
 use quartermaster_types::api::{Change, DryRunChanges, DryRunReplay, LicenseState};
 
-use super::preview::{changes_table, more_changes, replay_section, unaffected_pools};
+use super::preview::{NO_CHANGES, changes_table, more_changes, replay_section, unaffected_pools};
 use crate::api::body;
 use crate::view::{Block, Section};
 use crate::visit::Visit;
@@ -18,6 +18,7 @@ pub(super) async fn sections(visit: &Visit, licenses: Section, response: &Respon
     let table = |changes: &[&Change]| (!changes.is_empty()).then(|| changes_table(visit, changes.iter().copied()));
     let summary = if shown.is_empty() { "What changes" } else { "What else changes" };
     let licenses = licenses
+        .blocks(dry_run.changes.is_empty().then_some(Block::Empty(NO_CHANGES)))
         .blocks(table(&shown).map(Block::Table))
         .blocks(more_changes(&dry_run))
         .blocks(table(&details).map(|table| Block::Collapsed(summary.to_owned(), table)));

@@ -28,6 +28,7 @@ const REPLAY: &str = "30d";
 const MAX_SEARCHED_POOLS: usize = 10_000;
 /// Maximum number of unaffected pools that a preview names.
 const MAX_NAMED_POOLS: usize = 5;
+pub(super) const NO_CHANGES: &str = "No quotas, seats, features or states would change.";
 
 /// Sends `call` as a dry run, and returns the sections that describe its effects.
 pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
@@ -157,9 +158,7 @@ pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> 
 
 fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
     let table = changes_table(visit, response.changes.iter());
-    Section::new("What changes")
-        .block(table.or("No quotas, seats, features or states would change."))
-        .blocks(more_changes(response))
+    Section::new("What changes").block(table.or(NO_CHANGES)).blocks(more_changes(response))
 }
 
 /// Counts the changes that a response leaves out.

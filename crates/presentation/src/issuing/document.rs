@@ -13,6 +13,7 @@ const UNKNOWN: &str = "not a license file of Splunk or Elasticsearch, or a respo
 const ERROR_RESPONSE: &str = "this is an error response; check the URL and the credentials of the request";
 const OPAQUE_REDIS: &str = "only Redis Enterprise can read this key; pass its response to GET /v1/license instead";
 const OTHER_TEXT: &str = "there is other text before the vendor's license; save the license alone, without changing it";
+const OWN_FILE: &str = "this license was signed for Quartermaster, so it needs no copy; install it with `license add`";
 const UNKNOWN_TEXT: &str = "unknown license format; if this is a key that only its vendor can read, such as Immuta's, use \
     the response of the vendor's license API instead";
 
@@ -35,6 +36,7 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
         _ if text.starts_with("HTTP/") => Err("the input begins with HTTP headers; save only the body".to_owned()),
         _ if foreign::contains_vendor_document(text) => Err(OTHER_TEXT.to_owned()),
         _ if text.contains("LICENSE START") => Err(OPAQUE_REDIS.to_owned()),
+        _ if text.contains(foreign::OWN_MARK) => Err(OWN_FILE.to_owned()),
         _ => Err(UNKNOWN_TEXT.to_owned()),
     }
 }

@@ -14,6 +14,8 @@ use super::terms::Terms;
 
 /// How the reason for [`LicenseError::Unreadable`] begins if the text resembles none of our formats.
 const UNKNOWN_FORMAT: &str = "unknown license format";
+/// Part of both the first and the last line of a license in our native format.
+pub(super) const OWN_MARK: &str = "QUARTERMASTER LICENSE";
 /// The first and last characters of the vendors' XML and JSON documents.
 const DOCUMENT_MARKS: [(&str, &str); 4] = [("<license>", "</license>"), ("<feed", "</feed>"), ("[", "]"), ("{", "}")];
 const REDIS_MARKS: (&str, &str) = ("----- LICENSE START", "LICENSE END -----");
@@ -35,7 +37,7 @@ pub fn is_foreign(text: &str, code: &str) -> bool {
 /// Returns true if the text is neither one of our licenses, nor what remains of one, nor claims that are not yet signed.
 fn has_unknown_format(text: &str) -> bool {
     let is_claims = ClaimsFile::parse(text).is_ok_and(|claims| !claims.0.contains_key("licenseKey"));
-    if is_claims || text.trim().is_empty() || text.contains("QUARTERMASTER LICENSE") {
+    if is_claims || text.trim().is_empty() || text.contains(OWN_MARK) {
         return false;
     }
     matches!(inspect(text, &Map::new()), Err(LicenseError::Unreadable(why)) if why.starts_with(UNKNOWN_FORMAT))

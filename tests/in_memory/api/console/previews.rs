@@ -70,6 +70,14 @@ async fn an_equal_renewal_that_starts_on_time_has_only_details() {
 }
 
 #[tokio::test]
+async fn a_file_that_is_already_installed_says_that_nothing_changes() {
+    let desk = Desk::new().await;
+    let file = signed(json!({"quota": "5GB"}));
+    desk.act("install-license", &[("text", &file)]).await;
+    desk.send(&desk.get("/ui/do/install-license").await, &[("text", &file)]).await.divides(&["would change"], &[]);
+}
+
+#[tokio::test]
 async fn the_input_stays_open_if_there_is_nothing_to_install() {
     let desk = Desk::empty().await;
     desk.act("issue-license", &[("quota", "5GB")]).await;

@@ -376,7 +376,7 @@ fn only_our_own_files_are_blamed_on_signing_or_on_trust() {
         (in_mail(&json!([immuta(), immuta()])), "other text"),
         (in_mail(&redis()["key"].as_str().unwrap()), "GET /v1/license"),
     ] {
-        admin.upload(&[&text]).shows(400, &[cause]);
+        admin.upload(&[&text]).shows(400, &[cause, "input-0"]);
         import(&cluster, &[&text], "").exits(2).prints(cause);
         add(&text).exits(6).prints(cause).does_not_print("license sign").does_not_print("key trust");
     }
@@ -390,6 +390,8 @@ fn only_our_own_files_are_blamed_on_signing_or_on_trust() {
         admin.upload(&[&in_mail(&file)]).shows(400, &["untrusted key"]);
         add(&in_mail(&file)).exits(6).prints("key trust");
     }
+    let own = cluster.signed_as("native", &json!({"quota": "1GB"}));
+    import(&cluster, &[&in_mail(&own)], "").exits(2).prints("license add").does_not_print("Immuta");
     for claims in ["quota = '1GB'", r#"{"seats": [{"type": "sim", "count": 4}]}"#] {
         add(claims).exits(6).prints("license sign");
     }

@@ -5,7 +5,7 @@ use quartermaster_core::domain::license::MAX_LICENSES;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::signing::{Document, LicenseError, Signer, read_license};
-use quartermaster_presentation::issuing::{Input, is_foreign};
+use quartermaster_presentation::issuing::{Input, Obstacle, is_foreign};
 use quartermaster_replica::Consistency;
 
 use super::{blocking, too_many};
@@ -97,5 +97,11 @@ fn vendor_input(file: &File, keys: &Map<Name, TrustedKey>) -> Result<Option<Inpu
         Err(LicenseError::Unreadable(_)) => !["{", "[", "<", "HTTP/"].iter().any(|start| text.starts_with(start)),
         Err(_) => true,
     };
-    if is_for_api || is_private_key(text) { Ok(None) } else { Ok(Some(input?)) }
+    if is_for_api || is_private_key(text) {
+        return Ok(None);
+    }
+
+    // The message begins with the file's name, which must not be capitalized.
+    let unreadable = |error: Obstacle| Obstacle { message: format!("cannot read {}", error.message), ..error };
+    Ok(Some(input.map_err(unreadable)?))
 }

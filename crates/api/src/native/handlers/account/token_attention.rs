@@ -52,7 +52,8 @@ fn token_item(state: &State, token: &Token) -> AttentionItem {
     let time_left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
     let text = format!("token {id}{label} of {user} is in use and expires in {time_left} ({})", token.expires);
     let (step, command) = if &*token.label == LOGIN_LABEL {
-        ("sign in again on the machine that uses it".to_owned(), "login".to_owned())
+        let step = format!("sign in again on the machine that uses it; if this warning stays, run `token revoke {id}`");
+        (step, "login".to_owned())
     } else {
         (format!("create a new token and switch the clients to it, then run `token revoke {id}`"), create_like(token))
     };
