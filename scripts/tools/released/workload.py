@@ -95,7 +95,7 @@ class Workload:
             rules_13.replace_renewal(client, f"renewal-{self.rounds}")
             borrowed_seats.try_to_end_early(client, f"portable-{self.rounds}")
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 14:
-            rules_14.repeat_reports(client, f"repeating-bytes-{self.rounds}", f"repeating-levels-{self.rounds}")
+            self.send_duplicates(client)
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 15:
             self.accept_expiry(client)
         client.check()
@@ -154,6 +154,13 @@ class Workload:
         self.revoked.append(client.install(201, f"revoked-{self.rounds}", {"label": f"Revoked {self.rounds}", "quota": "1MB"}))
         for license_id in self.revoked:
             rules_12.revoke_with_key(client, license_id)
+
+    def send_duplicates(self, client: Client) -> None:
+        """Repeats reports of two new slaves. They have their own pool, because the soak checks the default pool's total."""
+        slaves = [f"repeating-{kind}-{self.rounds}" for kind in ("bytes", "levels")]
+        pool = {"name": f"repeating-{self.rounds}", "stack": "enterprise", "quota": 1000, "slaves": slaves}
+        client.call(201, "POST", "/api/v1/pools", pool)
+        rules_14.repeat_reports(client, *slaves)
 
     def accept_expiry(self, client: Client) -> None:
         """Stores an acceptance, so that checkpoints and backups have one."""
