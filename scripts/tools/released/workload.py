@@ -158,8 +158,7 @@ class Workload:
     def send_duplicates(self, client: Client) -> None:
         """Repeats reports of two new slaves. They have their own pool, because the soak checks the default pool's total."""
         slaves = [f"repeating-{kind}-{self.rounds}" for kind in ("bytes", "levels")]
-        pool = {"name": f"repeating-{self.rounds}", "stack": "enterprise", "quota": 1000, "slaves": slaves}
-        client.call(201, "POST", "/api/v1/pools", pool)
+        gates.create_pool(client, 201, f"repeating-{self.rounds}", slaves=slaves)
         rules_14.repeat_reports(client, *slaves)
 
     def accept_expiry(self, client: Client) -> None:
