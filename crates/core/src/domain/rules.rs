@@ -282,7 +282,6 @@ predicates! {
         /// A borrowed seat of a site-bound license cannot be returned, released or shortened before its proof ends.
         keeps_borrowed_seats,
     }
-    // The versions above have been released, so new predicates belong here.
     RULES_15 {
         /// A person can accept the expiry of a license.
         accepts_expiries,
@@ -291,4 +290,6 @@ predicates! {
         /// A report for an earlier day also records the pool that its slave is in today.
         places_slaves_by_late_reports,
     }
+    // The versions above have been released, so new predicates belong here.
+    RULES_16 {}
 }

@@ -50,8 +50,10 @@ pub const RULES_13: Rules = Rules::new(13);
 pub const RULES_14: Rules = Rules::new(14);
 /// The rules introduced in version 0.11.
 pub const RULES_15: Rules = Rules::new(15);
+/// The rules introduced in version 0.12.
+pub const RULES_16: Rules = Rules::new(16);
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: Rules = RULES_15;
+pub const NEWEST_RULES: Rules = RULES_16;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
