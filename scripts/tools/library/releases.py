@@ -16,3 +16,14 @@ def test_the_program_of_0_10_runs(customer: Customer) -> None:
     customer.call("POST", f"sessions/{customer.session()['seat']}/release", {})
     program.ends_with("done")
     expect_equal((customer.session()["client"], customer.session()["state"]), ("laptop", "borrowed"), "the remaining session")
+
+
+def test_the_program_of_0_11_runs(customer: Customer) -> None:
+    customer.license()
+    source = ROOT / "tests/released/0.11/program.py"
+    program = customer.spawn("plain", customer.home / "program.log", source, customer.name)
+
+    program.wait_for("waiting for an operator")
+    customer.call("POST", f"sessions/{customer.session()['seat']}/release", {})
+    program.ends_with("done")
+    expect_equal(customer.sessions(), [], "the remaining sessions")

@@ -25,6 +25,7 @@ RELEASES = {
     "0.8": "27685f1c",
     "0.9": "d838608e",
     "0.10": "aaae69d2",
+    "0.11": "03bcc353",
 }
 """The commit of each release that has a chart."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")

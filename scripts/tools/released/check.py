@@ -31,6 +31,7 @@ from released import (
     rules_12,
     rules_13,
     rules_14,
+    rules_15,
     surface,
     user_files,
 )
@@ -158,6 +159,8 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 rules_12.check(verdict.expect, client)
             if release >= (0, 10):
                 rules_14.check(verdict.expect, client)
+            if release >= (0, 11):
+                rules_15.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:

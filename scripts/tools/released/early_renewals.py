@@ -1,6 +1,6 @@
 """Licenses that expire soon, and whose renewals have already begun (since 0.10).
 
-`make` runs the release, which warns only of the one whose use needs both licenses. Later builds warn of all three.
+`make` runs the release. Version 0.10 warns only of the one whose use needs both licenses, and later ones of all three.
 """
 
 import re
@@ -8,6 +8,7 @@ from typing import Any
 
 from testkit.checks import expect_equal
 from testkit.client import Client
+from testkit.node import is_at_least
 
 from released.history import DAY
 from released.questions import Question
@@ -25,7 +26,7 @@ PERIODS = {
     "new": {"starts": "2026-03-16T00:00:00Z", "expires": "2027-04-15T23:59:59Z"},
 }
 HIDDEN_DROPS = {ENOUGH: {"before": 2 * SEATS, "after": SEATS}, UNREPORTED: {"before": 2 << 20, "after": 1 << 20}}
-"""The drops that the release took for the end of an overlap, and did not show."""
+"""The drops that version 0.10 took for the end of an overlap, and did not show."""
 HIDDEN_WARNING = re.compile(rf"[Ll]icense ({ENOUGH}|{UNREPORTED}) old \(")
 
 
@@ -50,7 +51,8 @@ def make(client: Client) -> None:
     for seat_type, count in ((ENOUGH, SEATS), (SHORT, SEATS + 1)):
         client.call(200, "PATCH", f"/api/v1/seats/{seat_type}", {"lease_ms": DAY})
         take(client, seat_type, count)
-    expect_equal(expiring(client), [SHORT], "the expiry warnings after early renewals")
+    expected = [ENOUGH, SHORT] if is_at_least(client.node.binary, (0, 11)) else [SHORT]
+    expect_equal(expiring(client), expected, "the expiry warnings after early renewals")
 
 
 def check(expect: Expect, client: Client) -> None:

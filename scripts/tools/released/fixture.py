@@ -28,6 +28,7 @@ from released import (
     rules_12,
     rules_13,
     rules_14,
+    rules_15,
     user_files,
 )
 
@@ -164,6 +165,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
     has_rules_12 = is_at_least(node.binary, (0, 8))
     has_rules_13 = is_at_least(node.binary, (0, 9))
     has_rules_14 = is_at_least(node.binary, (0, 10))
+    has_rules_15 = is_at_least(node.binary, (0, 11))
     agent = None
     try:
         node.start()
@@ -196,6 +198,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
                 rules_13.live(client, number)
             if has_rules_14:
                 rules_14.live(client, number)
+            if has_rules_15:
+                rules_15.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
 
@@ -206,6 +210,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
         requests = rules_13.finish(client) if has_rules_13 else []
         requests += rules_14.finish(client) if has_rules_14 else []
+        requests += rules_15.finish(client) if has_rules_15 else []
         requests += rules_12.finish(client) if has_rules_12 else []
         requests += rules_11.finish(client) if has_rules_11 else []
         requests += rules_10.finish(client) if has_rules_10 else []

@@ -9,7 +9,7 @@ Each release is upgraded directly. Since 0.3, so is a cluster that has formed fr
 rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Rules 10 add backlogs and
 short leases, rules 11 a fair queue with limits, and notices, and rules 12 levels, unused seats and repeated revocations.
 Rules 13 add replaced renewals, and borrowed seats that end early. Under rules 14, those stay borrowed, and slaves with
-and without levels send duplicates.
+and without levels send duplicates. Rules 15 add accepted expiries.
 Since 0.5, each build also catches up from an incremental snapshot of the other.
 
 Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.

@@ -162,9 +162,18 @@ class Workload:
         rules_14.repeat_reports(client, *slaves)
 
     def accept_expiry(self, client: Client) -> None:
-        """Stores an acceptance, so that checkpoints and backups have one."""
+        """Accepts an expiry, and replaces its license with an equal and then a larger one. Every other acceptance stays."""
         claims = {"label": f"Lapsing {self.rounds}", "quota": "1MB", "expires": "2099-12-31"}
-        client.call(200, "POST", f"/api/v1/licenses/{client.install(201, f'lapsing-{self.rounds}', claims)}/accept-expiry")
+        license_id = client.install(201, "lapsing", claims)
+        client.call(200, "POST", f"/api/v1/licenses/{license_id}/accept-expiry")
+
+        for quota in ("1MB", "2MB"):
+            text = client.sign("lapsing", {**claims, "quota": quota})
+            license_id = client.call(201, "POST", f"/api/v1/licenses/{license_id}/replace", text).get("id", "")
+
+        client.call(200, "POST", f"/api/v1/licenses/{license_id}/accept-expiry")
+        if self.rounds % 2:
+            client.call(204, "DELETE", f"/api/v1/licenses/{license_id}/accept-expiry")
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""

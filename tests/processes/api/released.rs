@@ -2,6 +2,8 @@
 
 #[path = "../../released/0.8/client.rs"]
 mod eighth;
+#[path = "../../released/0.11/client.rs"]
+mod eleventh;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[path = "../../released/0.5/client.rs"]
 mod fifth;
@@ -63,4 +65,11 @@ fn the_programs_of_all_releases_run() {
     cluster.anonymous("license sign --key stranger.pem --claims stranger.json --out stranger.lic").run().succeeds();
     let (key, untrusted) = (read_file("stranger.pem.pub"), read_file("stranger.lic"));
     runtime.block_on(tenth::run(nodes(), ADMIN, PASSWORD, key, &untrusted)).expect("it works as it did");
+
+    let licenses = ["2098-12-31", "2099-12-31"].map(|expires| {
+        let claims =
+            serde_json::json!({"label": expires, "seats": [{"type": "lapsing", "count": 2}], "expires": expires});
+        cluster.signed_as("native", &claims)
+    });
+    runtime.block_on(eleventh::run(nodes(), ADMIN, PASSWORD, licenses)).expect("it works as it did");
 }
