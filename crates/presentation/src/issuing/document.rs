@@ -73,7 +73,7 @@ fn from_json(value: &Value) -> Result<Document, String> {
     let is_complete = |license: &&VendorLicense| match license.format {
         Format::Redis => true,
         Format::Elastic => license.fields.contains_key("status"),
-        _ => list.is_some(),
+        Format::Splunk | Format::Immuta | Format::Nuix | Format::Native | Format::Builtin => list.is_some(),
     };
     let lists_all = licenses.first().filter(is_complete).map(|license| license.format);
     Ok(Document { licenses, lists_all })

@@ -62,7 +62,9 @@ impl Original {
                 Format::Redis => (own.starts, own.expires) == (other.starts, other.expires),
                 Format::Elastic | Format::Nuix => own.issue == other.issue,
                 // A renewal can have the same id.
-                _ => ids.any(|id| id.eq_ignore_ascii_case(&other.issue)) && self.overlap_ms(other) > 0,
+                Format::Splunk | Format::Immuta | Format::Native | Format::Builtin => {
+                    ids.any(|id| id.eq_ignore_ascii_case(&other.issue)) && self.overlap_ms(other) > 0
+                }
             }
     }
 

@@ -64,7 +64,10 @@ impl Terms {
             Format::Elastic => terms.read_elastic(fields)?,
             Format::Redis => terms.read_redis(fields)?,
             Format::Immuta => terms.read_immuta(fields, today)?,
-            _ => terms.read_nuix(fields, today)?,
+            Format::Nuix => terms.read_nuix(fields, today)?,
+            Format::Native | Format::Builtin => {
+                return Err(LicenseError::Unreadable("this is not a vendor's license".to_owned()));
+            }
         }
 
         let end = terms.stated.get(terms.expiry_claim()).and_then(|end| match end.as_u64() {
@@ -227,8 +230,8 @@ impl Terms {
             Format::Splunk => "expiration_time",
             Format::Elastic => "expiry_date_in_millis",
             Format::Redis => "expiration_date",
-            Format::Immuta => "expires",
-            _ => "expiry",
+            Format::Immuta | Format::Native | Format::Builtin => "expires",
+            Format::Nuix => "expiry",
         }
     }
 
@@ -266,7 +269,8 @@ impl Terms {
             }
             Format::Redis => json!({ "owner": copy.owner }),
             Format::Immuta => json!({ "createdAt": copy.created, "expires": copy.expires }),
-            _ => json!({ "issued": copy.created, "expiry": copy.expires }),
+            Format::Nuix => json!({ "issued": copy.created, "expiry": copy.expires }),
+            Format::Native | Format::Builtin => Value::Null,
         }];
 
         parts.extend(copy.terms.iter().map(|term| match term {
@@ -294,11 +298,11 @@ impl Terms {
 
 pub(super) fn name(license: &VendorLicense) -> String {
     let field = match license.format {
-        Format::Splunk => "label",
+        Format::Splunk | Format::Native | Format::Builtin => "label",
         Format::Elastic => "type",
         Format::Redis => "owner",
         Format::Immuta => "uuid",
-        _ => "shortname",
+        Format::Nuix => "shortname",
     };
     let product = product(license.format);
     match &*plain(text(&license.fields, field)) {
