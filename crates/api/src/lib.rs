@@ -243,7 +243,7 @@ pub trait Dialect: 'static {
 }
 
 /// Identifies a dialect at run time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::VariantArray)]
 pub enum DialectId {
     /// The native `/api/v1`. It also handles paths that belong to no other dialect.
     Native,
@@ -261,14 +261,7 @@ pub enum DialectId {
 
 impl DialectId {
     /// Every dialect.
-    pub const ALL: [DialectId; 6] = [
-        DialectId::Native,
-        DialectId::Immuta,
-        DialectId::Nuix,
-        DialectId::Splunk,
-        DialectId::Elastic,
-        DialectId::Redis,
-    ];
+    pub const ALL: &[DialectId] = <DialectId as strum::VariantArray>::VARIANTS;
 
     /// Selects the dialect by the first segment of a path.
     #[must_use]

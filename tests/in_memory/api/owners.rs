@@ -72,7 +72,7 @@ async fn an_owner_sees_their_pool_and_its_slaves_and_nothing_else() {
 #[tokio::test]
 async fn owning_a_pool_opens_no_other_route() {
     let estate = owned().await;
-    for route in DialectId::ALL.into_iter().flat_map(|dialect| dialect.router().routes()) {
+    for route in DialectId::ALL.iter().flat_map(|dialect| dialect.router().routes()) {
         if matches!(route.needs, Needs::Right(_)) && !route.is_for_owners {
             let parts: Vec<&str> =
                 route.path.split('/').map(|it| if it.starts_with('{') { "web" } else { it }).collect();

@@ -19,7 +19,7 @@ fn routes() -> impl Iterator<Item = (DialectId, &'static Route, String)> {
         parts.collect::<Vec<_>>().join("/")
     };
     let all =
-        DialectId::ALL.into_iter().flat_map(|language| language.router().routes().map(move |route| (language, route)));
+        DialectId::ALL.iter().flat_map(|&language| language.router().routes().map(move |route| (language, route)));
     all.map(move |(language, route)| (language, route, filled(route)))
 }
 
