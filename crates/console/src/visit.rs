@@ -19,10 +19,11 @@ use quartermaster_types::duration;
 use tokio::time::Instant;
 
 use super::api::{Api, Problem, Result, header};
+use super::forms::{self, ActionId};
+use super::list;
 use super::screens::{self, attention};
 use super::url::Url;
 use super::view::{Cell, Clock, Frame, Link, Notice, Page, Sorting, Tone, framed_page};
-use super::{forms, list};
 
 /// How long a page waits for a leader before it shows this node's own state. A failover takes about a quarter of this.
 const FAILOVER: Duration = Duration::from_secs(2);
@@ -186,8 +187,8 @@ impl Visit {
     }
 
     /// Returns buttons for those actions on the named object that the user may perform.
-    pub(super) fn actions(&self, ids: &[&str], name: &str) -> Vec<Link> {
-        ids.iter().filter_map(|id| forms::button(self, id, name)).collect()
+    pub(super) fn actions(&self, ids: &[ActionId], name: &str) -> Vec<Link> {
+        ids.iter().filter_map(|id| forms::button(self, *id, name)).collect()
     }
 
     /// Renders a page, or the error that prevented it, inside the common frame.

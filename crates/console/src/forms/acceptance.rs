@@ -6,6 +6,7 @@ use quartermaster_presentation::health::ACCEPT_EXPIRY;
 use quartermaster_types::api::{ExpiringLicense, LicenseWarnings, LicenseWarningsQuery};
 use serde_json::json;
 
+use super::ActionId;
 use super::Values;
 use super::action::Action;
 use super::draft::{KEY, REASON};
@@ -15,7 +16,6 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Control, Input, Section, Table, sentence};
 use crate::visit::Visit;
 
-pub(super) const RENEW_ACTION: &str = "renew-license";
 /// The checkbox that accepts the drop.
 const ACCEPTS: &str = "_accepts";
 
@@ -50,7 +50,7 @@ pub(super) fn input(visit: &Visit, values: &Values) -> Option<Input> {
 /// Accepts the expiry if the user has asked for that. Returns the sentences for the notice of success, because the renewal
 /// is installed in any case.
 pub(super) async fn send(visit: &Visit, action: &Action, values: &Values) -> Vec<String> {
-    if action.id != RENEW_ACTION || values.get(ACCEPTS) != "true" {
+    if action.id != ActionId::RenewLicense || values.get(ACCEPTS) != "true" {
         return Vec::new();
     }
 
@@ -70,6 +70,6 @@ pub(super) fn warnings(action: &Action, response: &Response) -> Vec<String> {
 
 /// Like [`warnings`], for those that have already been read.
 pub(super) fn without_command(action: &Action, mut warnings: Vec<String>) -> Vec<String> {
-    warnings.retain(|text| action.id != RENEW_ACTION || !text.contains(ACCEPT_EXPIRY));
+    warnings.retain(|text| action.id != ActionId::RenewLicense || !text.contains(ACCEPT_EXPIRY));
     warnings
 }

@@ -12,17 +12,16 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::name::hex;
 use serde_json::{Map, Value};
 
-use super::Values;
 use super::field::Field;
 use super::issuing::upload;
 use super::subject::Subject;
+use super::{ActionId, Values};
 use crate::api::{Call, Result, plain};
 use crate::url::Url;
 use crate::visit::Visit;
 
 pub(super) struct Action {
-    /// The action's name under `/ui/do/`.
-    pub(super) id: &'static str,
+    pub(super) id: ActionId,
     pub(super) title: &'static str,
     /// The label of the button that leads to it.
     pub(super) button: &'static str,
@@ -65,12 +64,7 @@ pub(super) enum NextStep {
 }
 
 /// Creates an action without a subject or fields. The table of actions overrides its defaults.
-pub(super) const fn action(
-    id: &'static str,
-    title: &'static str,
-    button: &'static str,
-    operation: &'static str,
-) -> Action {
+pub(super) const fn action(id: ActionId, title: &'static str, button: &'static str, operation: &'static str) -> Action {
     Action {
         id,
         title,

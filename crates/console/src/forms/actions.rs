@@ -12,15 +12,25 @@ use quartermaster_presentation::settings;
 use quartermaster_presentation::settings::Unit;
 use serde_json::json;
 
-use super::acceptance::RENEW_ACTION;
+use super::ActionId;
 use super::action::{Action, Confirm, NextStep, action};
 use super::field::{Field, Kind, field};
-use super::issuing::{OWN_ACTION, upload};
+use super::issuing::upload;
 use super::subject::Subject;
 use crate::api::plain;
 
-/// Returns the name of the screen that offers an action, and the action.
-pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
+/// Returns the action with this id.
+pub(super) fn get(id: ActionId) -> &'static Action {
+    all().map(|(_, action)| action).find(|action| action.id == id).expect("a test finds the row of every id")
+}
+
+/// Returns the screen and the action for a name from a URL.
+pub(super) fn find(name: &str) -> Option<(&'static str, &'static Action)> {
+    all().find(|(_, action)| action.id.name() == name)
+}
+
+/// Returns every action, with the name of the screen that offers it.
+fn all() -> impl Iterator<Item = (&'static str, &'static Action)> {
     let screens = [
         ("licenses", LICENSES),
         ("pools", POOLS),
@@ -32,7 +42,7 @@ pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
         ("people", PEOPLE),
         ("settings", CHANGES_OF_SETTINGS),
     ];
-    screens.into_iter().find_map(|(screen, actions)| Some((screen, actions.iter().find(|action| action.id == id)?)))
+    screens.into_iter().flat_map(|(screen, actions)| actions.iter().map(move |action| (screen, action)))
 }
 
 const SLAVE: Subject = Subject::Item("slaves", name!(Slave.label));
@@ -134,7 +144,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
-        ..action("install-license", "Install license", "Install", "installLicense")
+        ..action(ActionId::InstallLicense, "Install license", "Install", "installLicense")
     },
     Action {
         subject: Subject::OwnLicense,
@@ -153,7 +163,7 @@ const LICENSES: &[Action] = &[
             adds to your other licenses.",
         confirm: Confirm::Preview,
         replays: true,
-        ..action(OWN_ACTION, "Issue license", "Issue your own", "installLicense")
+        ..action(ActionId::IssueLicense, "Issue license", "Issue your own", "installLicense")
     },
     Action {
         subject: Subject::License,
@@ -164,7 +174,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
-        ..action(RENEW_ACTION, "Renew license", "Renew", "installLicense")
+        ..action(ActionId::RenewLicense, "Renew license", "Renew", "installLicense")
     },
     Action {
         subject: Subject::License,
@@ -174,7 +184,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
-        ..action("replace-license", "Replace license", "Replace", "replaceLicense")
+        ..action(ActionId::ReplaceLicense, "Replace license", "Replace", "replaceLicense")
     },
     Action {
         subject: Subject::License,
@@ -182,50 +192,50 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         body: |_, _| String::new(),
         then: NextStep::Page("license"),
-        ..action("accept-expiry", "Accept expiry", "Accept expiry", "acceptExpiry")
+        ..action(ActionId::AcceptExpiry, "Accept expiry", "Accept expiry", "acceptExpiry")
     },
     Action {
         subject: Subject::License,
         effect: "The drop at this license's expiry causes a warning again.",
         then: NextStep::Page("license"),
-        ..action("withdraw-acceptance", "Withdraw acceptance", "Withdraw acceptance", "withdrawAcceptance")
+        ..action(ActionId::WithdrawAcceptance, "Withdraw acceptance", "Withdraw acceptance", "withdrawAcceptance")
     },
     Action {
         subject: Subject::License,
         effect: "The license stops applying immediately. To reinstall it, you will need the license file.",
         confirm: Confirm::Name,
         replays: true,
-        ..action("remove-license", "Remove license", "Remove", "removeLicense")
+        ..action(ActionId::RemoveLicense, "Remove license", "Remove", "removeLicense")
     },
     Action {
         subject: Subject::License,
         effect: "The license is removed and can never be installed in this cluster again.",
         confirm: Confirm::Name,
         replays: true,
-        ..action("revoke-license", "Revoke license", "Revoke", "revokeLicense")
+        ..action(ActionId::RevokeLicense, "Revoke license", "Revoke", "revokeLicense")
     },
     Action {
         subject: Subject::License,
         effect: "Downloads the license document exactly as it was installed.",
         then: NextStep::Download("license"),
-        ..action("license-text", "Download license", "Download", "getLicenseText")
+        ..action(ActionId::LicenseText, "Download license", "Download", "getLicenseText")
     },
     Action {
         subject: Subject::Item("groups", name!(Group.name)),
         effect: "From now on, usage counts only against this group's stacks and pools.",
         confirm: Confirm::Preview,
-        ..action("activate-group", "Activate group", "Activate", "activateGroup")
+        ..action(ActionId::ActivateGroup, "Activate group", "Activate", "activateGroup")
     },
     Action {
         fields: &[field("public_key", "Public key file", Kind::Document, ""), field("label", "Label", Kind::Line, "")],
         effect: "Licenses signed with this key become valid and can be installed.",
-        ..action("trust-key", "Trust key", "Trust a key", "trustKey")
+        ..action(ActionId::TrustKey, "Trust key", "Trust a key", "trustKey")
     },
     Action {
         subject: Subject::Item("keys", name!(Key.label)),
         effect: "Every license signed with this key becomes invalid immediately.",
         confirm: Confirm::Name,
-        ..action("distrust-key", "Distrust key", "Distrust", "distrustKey")
+        ..action(ActionId::DistrustKey, "Distrust key", "Distrust", "distrustKey")
     },
 ];
 
@@ -233,7 +243,7 @@ const POOLS: &[Action] = &[
     Action {
         fields: &[NAME, field("stack", "Stack", Kind::Stack, ""), QUOTA, SLAVES, OWNER, DESCRIPTION],
         effect: "A pool gives some slaves a share of a stack's daily volume.",
-        ..action("create-pool", "Create pool", "New pool", "createPool")
+        ..action(ActionId::CreatePool, "Create pool", "New pool", "createPool")
     },
     Action {
         subject: Subject::Pool,
@@ -242,7 +252,7 @@ const POOLS: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         then: NextStep::Page("pool"),
-        ..action("edit-pool", "Edit pool", "Edit", "editPool")
+        ..action(ActionId::EditPool, "Edit pool", "Edit", "editPool")
     },
     Action {
         subject: Subject::Gate,
@@ -258,7 +268,7 @@ const POOLS: &[Action] = &[
         ],
         effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode.",
         then: NextStep::Page("pool"),
-        ..action("edit-gate", "Edit gate", "Edit gate", "editPool")
+        ..action(ActionId::EditGate, "Edit gate", "Edit gate", "editPool")
     },
     Action {
         subject: Subject::Item("pools", name!(Pool.name)),
@@ -270,13 +280,13 @@ const POOLS: &[Action] = &[
         )],
         effect: "The pool's logs pass even if its budget is spent, and still count against the license.",
         then: NextStep::Page("pool"),
-        ..action("open-gate", "Open gate", "Open gate", "openGate")
+        ..action(ActionId::OpenGate, "Open gate", "Open gate", "openGate")
     },
     Action {
         subject: Subject::Item("pools", name!(Pool.name)),
         effect: "The gate closes again if the pool's budget is spent.",
         then: NextStep::Page("pool"),
-        ..action("cancel-opening", "End opening", "End opening", "cancelOpening")
+        ..action(ActionId::CancelOpening, "End opening", "End opening", "cancelOpening")
     },
     Action {
         subject: Subject::Pool,
@@ -284,7 +294,7 @@ const POOLS: &[Action] = &[
             slaves. If there is none, they have no pool.",
         confirm: Confirm::Name,
         replays: true,
-        ..action("delete-pool", "Delete pool", "Delete", "deletePool")
+        ..action(ActionId::DeletePool, "Delete pool", "Delete", "deletePool")
     },
     Action {
         subject: SLAVE,
@@ -292,7 +302,7 @@ const POOLS: &[Action] = &[
         effect: MOVING,
         body: |slave, _| json!({"slaves": [slave]}).to_string(),
         then: NextStep::Page("slave"),
-        ..action("move-slave", "Move slave", "Move", "moveSlaves")
+        ..action(ActionId::MoveSlave, "Move slave", "Move", "moveSlaves")
     },
     Action {
         subject: Subject::Item("pools", name!(Pool.name)),
@@ -300,21 +310,21 @@ const POOLS: &[Action] = &[
         effect: MOVING,
         body: |_, fields| json!({"slaves": fields["moved"]}).to_string(),
         then: NextStep::Page("pool"),
-        ..action("move-slaves", "Move slaves", "Move slaves", "moveSlaves")
+        ..action(ActionId::MoveSlaves, "Move slaves", "Move slaves", "moveSlaves")
     },
     Action {
         subject: SLAVE,
         fields: &[field(name!(Slave.label), "Label", Kind::Name, "")],
         effect: "The label identifies the slave in lists and messages.",
         then: NextStep::Page("slave"),
-        ..action("label-slave", "Label slave", "Label", "editSlave")
+        ..action(ActionId::LabelSlave, "Label slave", "Label", "editSlave")
     },
     Action {
         subject: SLAVE,
         effect: "This deletes the slave, its warnings and the record of which reports were counted. Do this \
             only for a slave that will not return.",
         confirm: Confirm::Name,
-        ..action("forget-slave", "Forget slave", "Forget", "forgetSlave")
+        ..action(ActionId::ForgetSlave, "Forget slave", "Forget", "forgetSlave")
     },
 ];
 
@@ -323,7 +333,7 @@ const SOURCES: &[Action] = &[Action {
     effect: "This deletes the source and its history. Remove the source from its agent's settings first, or it \
         will reappear.",
     confirm: Confirm::Name,
-    ..action("forget-source", "Forget source", "Forget", "forgetSource")
+    ..action(ActionId::ForgetSource, "Forget source", "Forget", "forgetSource")
 }];
 
 const TRUE_UP: &[Action] = &[Action {
@@ -342,7 +352,7 @@ const TRUE_UP: &[Action] = &[Action {
          printable page, report.html. Send the archive unchanged, so that anyone with the cluster's ca.pem can \
          verify it: quartermaster report verify FILE --ca ca.pem",
     then: NextStep::Download("tar"),
-    ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
+    ..action(ActionId::TrueUp, "Download true-up report", "True-up report", "trueUpReport")
 }];
 
 const SOURCE: Field = field("source", "Source", Kind::Name, "A source of kind flexnet, rlm or command.");
@@ -361,12 +371,12 @@ const SEATS: &[Action] = &[
         subject: Subject::Seat,
         effect: "The seat goes to the next client in the queue. A program that is still using it may be stopped. \
                  A borrowed seat of a site-bound license stays borrowed until its proof ends.",
-        ..action("return-seat", "Return seat", "Return", "returnSession")
+        ..action(ActionId::ReturnSeat, "Return seat", "Return", "returnSession")
     },
     Action {
         subject: Subject::Seat,
         effect: "You lose your position in the queue.",
-        ..action("leave-queue", "Leave queue", "Leave queue", "returnSession")
+        ..action(ActionId::LeaveQueue, "Leave queue", "Leave queue", "returnSession")
     },
     Action {
         subject: Subject::Seat,
@@ -378,7 +388,7 @@ const SEATS: &[Action] = &[
         )],
         effect: "The session ends immediately, and its seat goes to the next client in the queue.",
         confirm: Confirm::Name,
-        ..action("release-seat", "Release seat", "Release", "releaseSession")
+        ..action(ActionId::ReleaseSeat, "Release seat", "Release", "releaseSession")
     },
     Action {
         subject: Subject::Item("seats", name!(SeatType.product)),
@@ -388,7 +398,7 @@ const SEATS: &[Action] = &[
         ],
         effect: "Reserved seats are not available to anyone else.",
         then: NextStep::Page("seat-type"),
-        ..action("reserve-seats", "Reserve seats", "Reserve", "reserveSeats")
+        ..action(ActionId::ReserveSeats, "Reserve seats", "Reserve", "reserveSeats")
     },
     Action {
         subject: Subject::Item("seats", name!(SeatType.product)),
@@ -403,7 +413,7 @@ const SEATS: &[Action] = &[
         ],
         effect: "Jobs beyond the limit wait, and others pass them. Running jobs are not stopped.",
         then: NextStep::Page("seat-type"),
-        ..action("limit-tokens", "Limit a user or group", "Limit tokens", "limitSeats")
+        ..action(ActionId::LimitTokens, "Limit a user or group", "Limit tokens", "limitSeats")
     },
     Action {
         subject: Subject::Item("seats", name!(SeatType.product)),
@@ -412,7 +422,7 @@ const SEATS: &[Action] = &[
         confirm: Confirm::Preview,
         body: |seat_type, _| json!({"type": seat_type}).to_string(),
         then: NextStep::Page("seat-type"),
-        ..action("cancel-waiting", "Cancel a user's waiting jobs", "Cancel waiting jobs", "cancelWaiting")
+        ..action(ActionId::CancelWaiting, "Cancel a user's waiting jobs", "Cancel waiting jobs", "cancelWaiting")
     },
     Action {
         subject: Subject::SeatRules,
@@ -420,7 +430,7 @@ const SEATS: &[Action] = &[
         effect: "The limits apply to new and waiting jobs, and denying a user cancels their waiting jobs. Seats that \
                  are already held are not affected.",
         then: NextStep::Page("seat-type"),
-        ..action("limit-seats", "Set limits", "Set limits", "setSeatRules")
+        ..action(ActionId::LimitSeats, "Set limits", "Set limits", "setSeatRules")
     },
     Action {
         subject: Subject::New("seats"),
@@ -432,20 +442,20 @@ const SEATS: &[Action] = &[
             RESERVATIONS,
         ],
         effect: "Jobs wait in the queue until the other license server has a free seat.",
-        ..action("bind-seats", "Bind seat type", "Bind a seat type", "bindSeats")
+        ..action(ActionId::BindSeats, "Bind seat type", "Bind a seat type", "bindSeats")
     },
     Action {
         subject: Subject::SeatBinding,
         fields: &[SOURCE, FEATURE, SPARE, RESERVATIONS],
         effect: "Seats that are already held are not affected.",
         then: NextStep::Page("seat-type"),
-        ..action("rebind-seats", "Change binding", "Change binding", "bindSeats")
+        ..action(ActionId::RebindSeats, "Change binding", "Change binding", "bindSeats")
     },
     Action {
         subject: Subject::Item("seats", name!(SeatType.product)),
         effect: "No more seats are granted. Running jobs keep theirs, and the type is removed when the last one ends.",
         confirm: Confirm::Name,
-        ..action("unbind-seats", "Unbind seat type", "Unbind", "unbindSeats")
+        ..action(ActionId::UnbindSeats, "Unbind seat type", "Unbind", "unbindSeats")
     },
 ];
 
@@ -453,7 +463,7 @@ const JOURNAL: &[Action] = &[Action {
     effect: "With this file you can later check that the journal was not rewritten: quartermaster journal verify \
          --checkpoint FILE",
     then: NextStep::Download("position"),
-    ..action("signed-position", "Download signed position", "Signed position", "signPosition")
+    ..action(ActionId::SignedPosition, "Download signed position", "Signed position", "signPosition")
 }];
 
 const CLUSTER: &[Action] = &[
@@ -461,31 +471,31 @@ const CLUSTER: &[Action] = &[
         effect: "The file contains all of the cluster's data, including password hashes. Verify it after saving: \
              quartermaster backup verify FILE --ca ca.pem",
         then: NextStep::Download("backup"),
-        ..action("back-up", "Download backup", "Back up now", "getBackup")
+        ..action(ActionId::BackUp, "Download backup", "Back up now", "getBackup")
     },
     Action {
         subject: Subject::Member,
         effect: "The node becomes a voter and counts toward the majority.",
-        ..action("promote-node", "Promote node", "Promote", "promote")
+        ..action(ActionId::PromoteNode, "Promote node", "Promote", "promote")
     },
     Action {
         subject: Subject::Member,
         effect: "Leadership moves to this node. Writes pause briefly.",
         body: |node, _| json!({"node": node.parse::<u64>().ok()}).to_string(),
-        ..action("hand-over", "Make leader", "Make leader", "transferLeader")
+        ..action(ActionId::HandOver, "Make leader", "Make leader", "transferLeader")
     },
     Action {
         subject: Subject::Member,
         effect: "The node leaves the cluster permanently. The machine can rejoin only as a new node with an empty \
              disk.",
         confirm: Confirm::Name,
-        ..action("remove-node", "Remove node", "Remove", "removeMember")
+        ..action(ActionId::RemoveNode, "Remove node", "Remove", "removeMember")
     },
     Action {
         subject: Subject::Cluster,
         effect: "The cluster switches to the latest rules version. Nodes cannot be downgraded afterwards.",
         confirm: Confirm::Name,
-        ..action("finalize", "Finalize upgrade", "Finalize upgrade", "upgradeRules")
+        ..action(ActionId::Finalize, "Finalize upgrade", "Finalize upgrade", "upgradeRules")
     },
 ];
 
@@ -495,14 +505,14 @@ const PEOPLE: &[Action] = &[
     Action {
         fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
         effect: "You can grant only permissions that you hold.",
-        ..action("create-user", "Create user", "New user", "createUser")
+        ..action(ActionId::CreateUser, "Create user", "New user", "createUser")
     },
     Action {
         subject: USER,
         fields: &[ROLES, ONLY_SLAVE, ONLY_SOURCE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
         effect: "The change takes effect immediately, including for existing tokens.",
         then: NextStep::Page("user"),
-        ..action("edit-user", "Edit user", "Edit", "editUser")
+        ..action(ActionId::EditUser, "Edit user", "Edit", "editUser")
     },
     Action {
         subject: USER,
@@ -510,20 +520,20 @@ const PEOPLE: &[Action] = &[
         effect: "This signs the user out everywhere, ends their seats and clears their lockouts. API tokens remain \
             valid. If you set your own password, so do the seats that those tokens have taken.",
         then: NextStep::Page("user"),
-        ..action("set-password", "Set password", "Set password", "setPassword")
+        ..action(ActionId::SetPassword, "Set password", "Set password", "setPassword")
     },
     Action {
         subject: USER,
         effect: "The user can sign in again immediately, from any address.",
         then: NextStep::Page("user"),
-        ..action("unlock-user", "Unlock user", "Unlock", "unlockUser")
+        ..action(ActionId::UnlockUser, "Unlock user", "Unlock", "unlockUser")
     },
     Action {
         subject: USER,
         effect: "The account is deleted, and its tokens are revoked. Its actions remain in the journal. A person who is not \
             disabled gets a new account at their next sign-in.",
         confirm: Confirm::Name,
-        ..action("delete-user", "Delete user", "Delete", "deleteUser")
+        ..action(ActionId::DeleteUser, "Delete user", "Delete", "deleteUser")
     },
     Action {
         fields: &[
@@ -533,50 +543,50 @@ const PEOPLE: &[Action] = &[
         ],
         effect: "A token has the permissions of its user. It is shown only once.",
         then: NextStep::Token,
-        ..action(super::token::ACTION, "Create token", "New token", "createToken")
+        ..action(ActionId::CreateToken, "Create token", "New token", "createToken")
     },
     Action {
         subject: Subject::Token,
         effect: "Requests with this token are rejected from now on.",
         confirm: Confirm::Name,
-        ..action("revoke-token", "Revoke token", "Revoke", "deleteToken")
+        ..action(ActionId::RevokeToken, "Revoke token", "Revoke", "deleteToken")
     },
     Action {
         subject: Subject::New("roles"),
         fields: &[NAME, RIGHTS],
         effect: "A role is a set of permissions that you can give to users and groups.",
-        ..action("create-role", "Create role", "New role", "putRole")
+        ..action(ActionId::CreateRole, "Create role", "New role", "putRole")
     },
     Action {
         subject: Subject::Item("roles", name!(Role.name)),
         fields: &[RIGHTS],
         effect: "The change takes effect immediately for everyone with this role.",
-        ..action("edit-role", "Edit role", "Edit", "putRole")
+        ..action(ActionId::EditRole, "Edit role", "Edit", "putRole")
     },
     Action {
         subject: Subject::Item("roles", name!(Role.name)),
         effect: "Only a role that is not in use can be deleted.",
         confirm: Confirm::Name,
-        ..action("delete-role", "Delete role", "Delete", "deleteRole")
+        ..action(ActionId::DeleteRole, "Delete role", "Delete", "deleteRole")
     },
     Action {
         subject: Subject::New("user-groups"),
         fields: &[NAME, ROLES, MEMBERS],
         effect: "Members have the group's roles in addition to their own.",
-        ..action("create-user-group", "Create group", "New group", "putUserGroup")
+        ..action(ActionId::CreateUserGroup, "Create group", "New group", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
         fields: &[ROLES, MEMBERS],
         effect: "Members have the group's roles in addition to their own. People whom a link admits stay members.",
         confirm: Confirm::Preview,
-        ..action("edit-user-group", "Edit group", "Edit", "putUserGroup")
+        ..action(ActionId::EditUserGroup, "Edit group", "Edit", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
         effect: "The members keep their accounts but lose the group's roles.",
         confirm: Confirm::Name,
-        ..action("delete-user-group", "Delete group", "Delete", "deleteUserGroup")
+        ..action(ActionId::DeleteUserGroup, "Delete group", "Delete", "deleteUserGroup")
     },
     Action {
         subject: USER,
@@ -600,7 +610,7 @@ const PEOPLE: &[Action] = &[
             serde_json::json!({"rules": fields["trust"], "intended": fields["intended_trust"]}).to_string()
         },
         then: NextStep::Page("user"),
-        ..action("edit-trust", "Edit trust rules", "Trust rules", "setTrust")
+        ..action(ActionId::EditTrust, "Edit trust rules", "Trust rules", "setTrust")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
@@ -613,7 +623,7 @@ const PEOPLE: &[Action] = &[
         effect: "The people in these groups of a provider can sign in as members. Those who lose their last link also lose \
             their tokens and seats.",
         confirm: Confirm::Preview,
-        ..action("edit-links", "Edit links", "Links", "setLinks")
+        ..action(ActionId::EditLinks, "Edit links", "Links", "setLinks")
     },
     Action {
         subject: USER,
@@ -625,12 +635,12 @@ const PEOPLE: &[Action] = &[
             tokens expire within 30 days.",
         confirm: Confirm::Name,
         then: NextStep::Page("user"),
-        ..action("attach-identity", "Attach identity", "Attach identity", "attachIdentity")
+        ..action(ActionId::AttachIdentity, "Attach identity", "Attach identity", "attachIdentity")
     },
     Action {
         fields: &[field("from_issuer", "Old issuer", Kind::Name, "As shown on a person's page."), PROVIDER],
         effect: "Each account goes to whoever has its subject at this provider. Use this only if the subjects are unchanged.",
-        ..action("move-people", "Move people to a new issuer", "Move people", "movePeople")
+        ..action(ActionId::MovePeople, "Move people to a new issuer", "Move people", "movePeople")
     },
 ];
 
@@ -640,12 +650,26 @@ const CHANGES_OF_SETTINGS: &[Action] = &[
         confirm: Confirm::Preview,
         fields: SETTINGS,
         effect: "These settings apply to the whole cluster. Enter durations as 30s, 15m, 12h or 7d.",
-        ..action("edit-settings", "Edit settings", "Edit", "changeSettings")
+        ..action(ActionId::EditSettings, "Edit settings", "Edit", "changeSettings")
     },
     Action {
         subject: Subject::Policy,
         fields: &[field("choice", "Choice", Kind::Choice, "")],
         effect: "Policies select the behavior in cases where a vendor's product differs from its documentation.",
-        ..action("set-policy", "Set policy", "Change", "setPolicy")
+        ..action(ActionId::SetPolicy, "Set policy", "Change", "setPolicy")
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantArray as _;
+
+    use super::*;
+
+    #[test]
+    fn every_id_has_one_row() {
+        for id in ActionId::VARIANTS {
+            assert_eq!(all().filter(|(_, action)| action.id == *id).count(), 1, "the rows of {id:?}");
+        }
+    }
+}

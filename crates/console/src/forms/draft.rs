@@ -21,7 +21,8 @@ use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{LicenseWarningsQuery, PlannedLicense, Refusal, SignedPosition, TokenAnswer};
 
-use super::acceptance::{self, RENEW_ACTION};
+use super::ActionId;
+use super::acceptance;
 use super::action::{Action, Confirm, NextStep, fingerprint};
 use super::field::{Field, Kind, REPEATED, is_private_key};
 use super::issuing::confirmation::{Confirmation, confirm};
@@ -87,7 +88,7 @@ impl<'a> Draft<'a> {
     pub(super) async fn open(visit: &'a Visit) -> Result<Draft<'a>> {
         let mut draft = Draft::new(visit, Values::default()).await?;
         draft.rebase();
-        if draft.action.id == "bind-seats" {
+        if draft.action.id == ActionId::BindSeats {
             for name in ["source", "feature"] {
                 draft.values.set(name, visit.param(name));
             }
@@ -273,11 +274,11 @@ impl<'a> Draft<'a> {
     }
 
     fn sets_own_password(&self) -> bool {
-        self.action.id == "set-password" && self.visit.param("name") == self.visit.identity.username
+        self.action.id == ActionId::SetPassword && self.visit.param("name") == self.visit.identity.username
     }
 
     fn creates_token(&self) -> bool {
-        self.action.id == token::ACTION
+        self.action.id == ActionId::CreateToken
     }
 
     /// Checks the user's own password, so that an unattended browser is not enough to take over the account. A wrong
@@ -330,8 +331,8 @@ impl<'a> Draft<'a> {
 
     /// Redirects to a page that builds its success notice from the URL. The seal shows that this session has made that URL.
     fn success_redirect(&self, record: &str, warning: &str) -> Response {
-        let seal = self.visit.seal(&[self.action.id, record, warning]);
-        let url = self.return_url().with("done", self.action.id).with("record", record).with("warning", warning);
+        let seal = self.visit.seal(&[self.action.id.name(), record, warning]);
+        let url = self.return_url().with("done", self.action.id.name()).with("record", record).with("warning", warning);
         url.with("seal", seal).redirect()
     }
 
@@ -353,7 +354,7 @@ impl<'a> Draft<'a> {
         if self.creates_token() {
             page = page.notice(token::notice(self.visit));
         }
-        if matches!(action.id, "edit-gate" | "open-gate") {
+        if matches!(action.id, ActionId::EditGate | ActionId::OpenGate) {
             let old_agents = self.visit.attention.iter().flatten().find(|item| item.kind == OLD_AGENTS);
             page = page.notice(old_agents.map(|item| Notice::new(Tone::Warning, sentence(&item.text))));
         }
@@ -390,7 +391,7 @@ impl<'a> Draft<'a> {
             && !self.proposal.as_ref().is_some_and(Proposal::changes_nothing);
         if previews_license {
             let renewal = " The old license stays valid until it expires, unless it is shown as replaced.";
-            let renewal = if self.action.id == RENEW_ACTION { renewal } else { "" };
+            let renewal = if self.action.id == ActionId::RenewLicense { renewal } else { "" };
             page = page.lead(&format!("Nothing is installed until you confirm this preview.{renewal}"));
         }
 
@@ -464,7 +465,7 @@ impl<'a> Draft<'a> {
             if self.visit.may(Right::ManageTrust) {
                 self.values.set(PREVIEWED, proposal.fingerprint().unwrap_or_default());
             }
-            if self.action.id == RENEW_ACTION && proposal.fingerprint().is_some() {
+            if self.action.id == ActionId::RenewLicense && proposal.fingerprint().is_some() {
                 let planned = proposal.planned().await?;
                 sections.extend(self.drop_section(&planned).await?);
             }
@@ -476,7 +477,7 @@ impl<'a> Draft<'a> {
         if self.needs_preview() && self.action.fields.iter().any(|field| field.kind != Kind::Document) {
             sections.insert(0, self.own_changes(&call));
         }
-        if self.action.id == RENEW_ACTION {
+        if self.action.id == ActionId::RenewLicense {
             let planned = PlannedLicense::new(self.values.get(upload::TEXT), Vec::new());
             sections.extend(self.drop_section(&LicenseWarningsQuery::new(vec![planned])).await?);
         }
@@ -566,7 +567,7 @@ impl<'a> Draft<'a> {
             .chain([KEY, ETAG, PREVIEWED, upload::FILES].map(str::to_owned));
 
         let is_preview_next = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
-        let button = if action.id.starts_with("edit-") { "Save" } else { action.title };
+        let button = if action.id.name().starts_with("edit-") { "Save" } else { action.title };
         Form {
             hidden: self.values.only(hidden).into_pairs(),
             collapsed,

@@ -4,6 +4,7 @@
 
 mod acceptance;
 mod action;
+mod action_id;
 mod actions;
 mod draft;
 mod edits;
@@ -18,6 +19,7 @@ mod token;
 mod values;
 
 use action::{Action, Confirm};
+pub(super) use action_id::ActionId;
 pub(super) use actions::{SEAT_RULES, SETTINGS};
 use draft::{Draft, ETAG, KEY, REASON};
 pub(super) use field::pool_filter_control;
@@ -35,13 +37,13 @@ use super::view::{Link, Notice, Page, Tone, readable, sentence};
 use super::visit::Visit;
 
 /// Returns the button for an action, if the user may perform it.
-pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
-    let (_, action) = actions::find(id)?;
+pub(super) fn button(visit: &Visit, id: ActionId, name: &str) -> Option<Link> {
+    let action = actions::get(id);
     if visit.is_historical() || action.missing_right(visit).is_some() {
         return None;
     }
 
-    let mut link = Link::new(action.button, Url::page("do").join(id).with("name", name));
+    let mut link = Link::new(action.button, Url::page("do").join(id.name()).with("name", name));
     link.object = readable(name);
     link.is_dangerous = action.confirm == Confirm::Name;
     if action.writes() {
@@ -56,7 +58,7 @@ pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
     // After a success, a form redirects here with the result in the URL. The seal is a hash of that result and the
     // session's secret, and keeps a crafted link from showing a false notice.
     let warning = visit.param("warning");
-    if visit.param("seal") != visit.seal(&[action.id, visit.param("record"), warning]) {
+    if visit.param("seal") != visit.seal(&[action.id.name(), visit.param("record"), warning]) {
         return None;
     }
 
@@ -104,7 +106,7 @@ pub(super) async fn open(visit: &Visit) -> Result<Page> {
         return Ok(page);
     }
 
-    let url = Url::page("do").join(issuing::OWN_ACTION).with("name", visit.param("name"));
+    let url = Url::page("do").join(ActionId::IssueLicense.name()).with("name", visit.param("name"));
     let notice = Notice::new(Tone::Info, "You issued this license yourself, so you need no file.");
     Ok(page.notice(notice.link("Change its amount or expiry", url)))
 }

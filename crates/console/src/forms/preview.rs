@@ -13,7 +13,8 @@ use quartermaster_types::api::{
 use quartermaster_types::quantity::counted;
 use serde_json::Value;
 
-use super::acceptance::{self, RENEW_ACTION};
+use super::ActionId;
+use super::acceptance;
 use super::action::Action;
 use super::{installation, issuing};
 use crate::api::{Call, Result, body};
@@ -58,7 +59,7 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
 
 /// Refuses a signed file in the form Renew if it is for something else than the form's license.
 async fn check_renewal(visit: &Visit, action: &Action, new: &api::License) -> Result<()> {
-    if action.id == RENEW_ACTION
+    if action.id == ActionId::RenewLicense
         && let Ok(old) = visit.api.get::<api::License>(Url::api("licenses").join(visit.param("name"))).await
         && !can_renew(new, &old)
     {
@@ -72,7 +73,7 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
     let replay = if action.replays { REPLAY } else { "" };
     let url = url.with("dry_run", true).with("changes", true).with("replay", replay);
     // A renewal is replayed without the license that it follows. An empty value omits a parameter.
-    url.with("instead_of", if action.id == RENEW_ACTION { visit.param("name") } else { "" })
+    url.with("instead_of", if action.id == ActionId::RenewLicense { visit.param("name") } else { "" })
 }
 
 /// Returns the sections for the changes, the replay and the effects on access in the response to a dry run.

@@ -11,8 +11,6 @@ use super::Values;
 use crate::view::{Control, Input, Notice, Prose, Tone};
 use crate::visit::Visit;
 
-/// The id of the action.
-pub(super) const ACTION: &str = "create-token";
 /// The user's own password.
 pub(super) const OWN_PASSWORD: &str = "_own_password";
 const UNRESTRICTED: &str = "unrestricted";

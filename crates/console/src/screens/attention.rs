@@ -9,7 +9,7 @@ use quartermaster_presentation::health::{self, Digest, Row};
 use quartermaster_types::api::{AttentionItem, Remedy, Severity, Topic};
 use quartermaster_types::quantity::counted;
 
-use crate::forms;
+use crate::forms::{self, ActionId};
 use crate::url::Url;
 use crate::view::{Cell, Link, Prose, Summary, Table, Tone, grouped, readable, sentence};
 use crate::visit::Visit;
@@ -160,22 +160,22 @@ pub(super) fn remedy_button(visit: &Visit, item: &AttentionItem) -> Option<Link>
 
 /// Returns the button that accepts the expiry that an item is about, if that would end the item.
 pub(super) fn accept_button(visit: &Visit, item: &AttentionItem) -> Option<Link> {
-    forms::button(visit, "accept-expiry", item.name.as_deref().filter(|_| item.can_accept)?)
+    forms::button(visit, ActionId::AcceptExpiry, item.name.as_deref().filter(|_| item.can_accept)?)
 }
 
 /// Returns the id of the form that applies a remedy, and the label of its button.
-const fn form_of(remedy: Remedy) -> Option<(&'static str, &'static str)> {
+const fn form_of(remedy: Remedy) -> Option<(ActionId, &'static str)> {
     Some(match remedy {
-        Remedy::InstallLicense => ("install-license", "Install a license"),
-        Remedy::RenewLicense => ("renew-license", "Renew"),
-        Remedy::RaiseQuota => ("edit-pool", "Raise quota"),
-        Remedy::OpenGate => ("open-gate", "Open gate"),
-        Remedy::MoveSlave => ("move-slave", "Move slave"),
-        Remedy::EditBinding => ("rebind-seats", "Change binding"),
-        Remedy::EditSettings => ("edit-settings", "Edit settings"),
-        Remedy::UnlockUser => ("unlock-user", "Unlock"),
-        Remedy::EditTrust => ("edit-trust", "Edit trust rules"),
-        Remedy::CreateToken => ("create-token", "New token"),
+        Remedy::InstallLicense => (ActionId::InstallLicense, "Install a license"),
+        Remedy::RenewLicense => (ActionId::RenewLicense, "Renew"),
+        Remedy::RaiseQuota => (ActionId::EditPool, "Raise quota"),
+        Remedy::OpenGate => (ActionId::OpenGate, "Open gate"),
+        Remedy::MoveSlave => (ActionId::MoveSlave, "Move slave"),
+        Remedy::EditBinding => (ActionId::RebindSeats, "Change binding"),
+        Remedy::EditSettings => (ActionId::EditSettings, "Edit settings"),
+        Remedy::UnlockUser => (ActionId::UnlockUser, "Unlock"),
+        Remedy::EditTrust => (ActionId::EditTrust, "Edit trust rules"),
+        Remedy::CreateToken => (ActionId::CreateToken, "New token"),
         Remedy::Inspect | Remedy::ListMessages | Remedy::ReleaseSeat | Remedy::Other => return None,
     })
 }

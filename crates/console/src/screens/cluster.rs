@@ -8,6 +8,7 @@ use quartermaster_types::duration;
 
 use super::attention;
 use crate::api::Result;
+use crate::forms::ActionId;
 use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, sentence};
 use crate::visit::Visit;
@@ -45,8 +46,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     // An upgrade can be finalized once every node supports a newer version of the cluster's logic than the one in use.
     let can_finalize = members.iter().all(|member| member.newest_rules > Some(cluster.rules));
     let mut page = Page::new("cluster", "Cluster")
-        .links(visit.actions(if can_finalize { &["finalize"] } else { &[] }, ""))
-        .actions(visit.actions(&["back-up"], ""));
+        .links(visit.actions(if can_finalize { &[ActionId::Finalize] } else { &[] }, ""))
+        .actions(visit.actions(&[ActionId::BackUp], ""));
 
     if visit.is_historical() {
         let rows = members.iter().map(|member| [&member.name, &member.api, &member.peer].map(Cell::text).into());
@@ -111,14 +112,14 @@ fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
 }
 
 fn node_row(visit: &Visit, member: &Member) -> Vec<Cell> {
-    let (role, actions): (_, &[&str]) = match member.role {
-        _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
-        _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk unresponsive"), &["remove-node"]),
-        MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &["promote-node", "remove-node"]),
+    let (role, actions): (_, &[ActionId]) = match member.role {
+        _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &[ActionId::RemoveNode]),
+        _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk unresponsive"), &[ActionId::RemoveNode]),
+        MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &[ActionId::PromoteNode, ActionId::RemoveNode]),
         // Without a majority, the last known leader no longer leads.
         _ if visit.is_stale() => (Cell::badge(Tone::Warning, "voter"), &[]),
-        MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &["remove-node"]),
-        other => (Cell::badge(Tone::Good, other.as_str()), &["hand-over", "remove-node"]),
+        MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &[ActionId::RemoveNode]),
+        other => (Cell::badge(Tone::Good, other.as_str()), &[ActionId::HandOver, ActionId::RemoveNode]),
     };
 
     let last_contact = member.last_contact_ms.map(|ms| format!("{} ago", duration::rough(ms / 1_000)));

@@ -6,6 +6,7 @@ use quartermaster_types::api::{self as api, Holding, Source, SourceFeature, Sour
 
 use super::sources;
 use crate::api::{Problem, Result};
+use crate::forms::ActionId;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
 use crate::view::{Block, Cell, Link, Page, Section, Tone};
@@ -80,8 +81,9 @@ pub(super) async fn page(visit: &Visit) -> Result<Page> {
     let source: Source = visit.api.get(Url::api("sources").join(&item.source)).await?;
     let meter = source.meters.iter().find(|meter| meter.name == item.feature).ok_or_else(Problem::no_page)?;
 
-    let can_bind = item.seat_type.is_none() && !visit.actions(&["bind-seats"], "").is_empty();
-    let form = Url::page("do").join("bind-seats").with("source", &item.source).with("feature", &item.feature);
+    let can_bind = item.seat_type.is_none() && !visit.actions(&[ActionId::BindSeats], "").is_empty();
+    let form =
+        Url::page("do").join(ActionId::BindSeats.name()).with("source", &item.source).with("feature", &item.feature);
 
     // The tiles repeat the feature's row in the list, except for its name.
     let tiles = HEADS.into_iter().zip(row(visit, item)).skip(1).chain([("Read", visit.clock.relative(item.read_at))]);

@@ -4,7 +4,7 @@ use quartermaster_presentation::credentials::OWN_KEY_LABEL;
 use quartermaster_types::api::{self as api, Key, License, SeatDay, SeatType};
 
 use crate::api::Result;
-use crate::forms;
+use crate::forms::{self, ActionId};
 use crate::url::Url;
 use crate::view::{Block, Section};
 use crate::visit::Visit;
@@ -51,20 +51,20 @@ async fn offers(visit: &Visit) -> Result<Block> {
     let has_issuer =
         keys.items.iter().any(|key| key.distrusted_since.is_none() && !key.label.starts_with(OWN_KEY_LABEL));
     let (signed_action, signed_text) = if has_issuer {
-        ("install-license", "Upload a license from an issuer whose key this cluster trusts.")
+        (ActionId::InstallLicense, "Upload a license from an issuer whose key this cluster trusts.")
     } else {
-        ("trust-key", "First trust the issuer's public key, and then upload the license.")
+        (ActionId::TrustKey, "First trust the issuer's public key, and then upload the license.")
     };
 
     let mut offers = Vec::new();
     for (action, label, text) in [
         (
-            "install-license",
+            ActionId::InstallLicense,
             "Bring a vendor's license",
             "Upload what you own from Splunk, Elasticsearch, Redis Enterprise, Immuta or Nuix.",
         ),
         (
-            "issue-license",
+            ActionId::IssueLicense,
             "Issue your own quota or seats",
             "Set a daily volume or a number of seats. You need no file.",
         ),

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::api::{Problem, Result, plain};
+use crate::forms::ActionId;
 use crate::list::{Filter, List, ROWS};
 use crate::url::Url;
 use crate::view::{Block, Cell, Link, Page, Prose, Section, Table, Tone, sentence, words};
@@ -52,7 +53,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     } else {
         Link::new("Show reports and heartbeats", visit.here().with("bulk", "true"))
     };
-    let mut page = Page::new("journal", "Journal").links([toggle]).links(visit.actions(&["signed-position"], ""));
+    let mut page =
+        Page::new("journal", "Journal").links([toggle]).links(visit.actions(&[ActionId::SignedPosition], ""));
 
     // Every list calls its cursor `after`, but this one runs backward, so the API gets it as `before`. The first page
     // starts at the journal's end, for which `u64::MAX` stands.

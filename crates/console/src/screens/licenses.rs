@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::{license_use, own_items};
 use crate::api::Result;
+use crate::forms::ActionId;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
 use crate::view::{Block, Cell, Page, Section, Table, Tone, grouped, joined, words};
@@ -43,8 +44,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let licenses = licenses.section_without(visit, is_hidden, row);
 
     Ok(Page::new("licenses", "Licenses")
-        .links(visit.actions(&["issue-license"], ""))
-        .actions(visit.actions(&["install-license"], ""))
+        .links(visit.actions(&[ActionId::IssueLicense], ""))
+        .actions(visit.actions(&[ActionId::InstallLicense], ""))
         .section(licenses.await)
         .section(shows_groups.then(|| group_section(visit, &groups.items).half()))
         .section(keys(visit).await.half()))
@@ -95,7 +96,7 @@ fn installed_state(license: &License, is_lapsing: bool) -> Cell {
 /// Lists the license groups. Splunk's predefined groups always exist, so those without a license are collapsed.
 fn group_section(visit: &Visit, groups: &[Group]) -> Section {
     let (used, unused): (Vec<&Group>, Vec<&Group>) = groups.iter().partition(|group| vendors::is_group_used(group));
-    let activate = |group: &Group| Cell::links(visit.actions(&["activate-group"], &group.name));
+    let activate = |group: &Group| Cell::links(visit.actions(&[ActionId::ActivateGroup], &group.name));
 
     let used = used.into_iter().map(|group| {
         let state = if group.active { Cell::badge(Tone::Good, "active") } else { Cell::badge(Tone::Info, "inactive") };
@@ -123,12 +124,12 @@ async fn keys(visit: &Visit) -> Section {
 
     let section = list.section(visit, |key: &Key| {
         let (state, actions) = match key.distrusted_since {
-            None => (Cell::badge(Tone::Good, "trusted"), visit.actions(&["distrust-key"], &key.id)),
+            None => (Cell::badge(Tone::Good, "trusted"), visit.actions(&[ActionId::DistrustKey], &key.id)),
             Some(_) => (Cell::badge(Tone::Bad, "distrusted"), Vec::new()),
         };
         vec![Cell::text(&key.label).note(&key.id), state, Cell::links(actions)]
     });
-    section.await.links(visit.actions(&["trust-key"], ""))
+    section.await.links(visit.actions(&[ActionId::TrustKey], ""))
 }
 
 pub(super) async fn license(visit: &Visit) -> Result<Page> {
@@ -141,9 +142,18 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
 
     let state = installed_state(&license, lapses(visit).await?.contains(id));
-    let mut actions = vec!["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"];
+    let mut actions = vec![
+        ActionId::RenewLicense,
+        ActionId::ReplaceLicense,
+        ActionId::LicenseText,
+        ActionId::RemoveLicense,
+        ActionId::RevokeLicense,
+    ];
     if license.expires.is_some() && visit.rules.accepts_expiries() {
-        actions.insert(2, if license.acceptance.is_some() { "withdraw-acceptance" } else { "accept-expiry" });
+        actions.insert(
+            2,
+            if license.acceptance.is_some() { ActionId::WithdrawAcceptance } else { ActionId::AcceptExpiry },
+        );
     }
 
     let mut page = Page::new("licenses", &license.display_name())

@@ -9,13 +9,14 @@ use quartermaster_types::api::{OidcProvider, OidcStatus, Rights, Role, Slave, To
 
 use super::{licenses, own_items};
 use crate::api::Result;
+use crate::forms::ActionId;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
 use crate::view::{Block, Cell, Page, Section, Table, Tone, glossary, joined, sentence, words};
 use crate::visit::Visit;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let page = Page::new("people", "People").actions(visit.actions(&["create-user"], ""));
+    let page = Page::new("people", "People").actions(visit.actions(&[ActionId::CreateUser], ""));
     let page = if visit.may(Right::ManageUsers) {
         page.section(users(visit).await).section(groups(visit).await).section(providers(visit).await)
     } else {
@@ -31,7 +32,10 @@ async fn users(visit: &Visit) -> Section {
 
     let row = |user: &User| {
         let name = &user.name;
-        let actions = visit.actions(if is_locked(user) { &["unlock-user", "edit-user"] } else { &["edit-user"] }, name);
+        let actions = visit.actions(
+            if is_locked(user) { &[ActionId::UnlockUser, ActionId::EditUser] } else { &[ActionId::EditUser] },
+            name,
+        );
         vec![
             visit.named("user", name).note(provider_note(user)),
             state(user),
@@ -49,7 +53,8 @@ async fn groups(visit: &Visit) -> Section {
     let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
 
     let row = |group: &UserGroup| {
-        let actions = visit.actions(&["edit-user-group", "edit-links", "delete-user-group"], &group.name);
+        let actions =
+            visit.actions(&[ActionId::EditUserGroup, ActionId::EditLinks, ActionId::DeleteUserGroup], &group.name);
         // A link makes the people in one of a provider's groups members of this group.
         let links_note =
             if group.links.is_empty() { String::new() } else { format!("Linked to {}", joined(&group.links)) };
@@ -60,7 +65,7 @@ async fn groups(visit: &Visit) -> Section {
             Cell::links(actions),
         ]
     };
-    list.section(visit, row).await.links(visit.actions(&["create-user-group"], ""))
+    list.section(visit, row).await.links(visit.actions(&[ActionId::CreateUserGroup], ""))
 }
 
 /// Lists this node's OpenID Connect providers, if it has any.
@@ -81,7 +86,7 @@ async fn providers(visit: &Visit) -> Option<Section> {
     let table = Table::new(&["Provider", "For", "Issuer", "State"], status.providers.iter().map(row));
     let problems = status.problems.iter().chain(&status.warnings).map(|problem| Block::text(sentence(problem)));
     let section = Section::new("OpenID Connect providers").block(Block::Table(table)).blocks(problems);
-    Some(section.links(visit.actions(&["move-people"], "")))
+    Some(section.links(visit.actions(&[ActionId::MovePeople], "")))
 }
 
 fn provider_note(user: &User) -> String {
@@ -118,10 +123,11 @@ fn sign_in_section(visit: &Visit, user: &User) -> Option<Section> {
 async fn roles(visit: &Visit) -> Section {
     let list = List { title: "Roles", name: "roles", heads: &["Role", "Allows", "Actions"], ..List::default() };
     let row = |role: &Role| {
-        let actions = visit.actions(if role.builtin { &[] } else { &["edit-role", "delete-role"] }, &role.name);
+        let actions =
+            visit.actions(if role.builtin { &[] } else { &[ActionId::EditRole, ActionId::DeleteRole] }, &role.name);
         vec![Cell::text(&role.name), Cell::text(sentence(&glossary::role(role))), Cell::links(actions)]
     };
-    list.section(visit, row).await.links(visit.actions(&["create-role"], ""))
+    list.section(visit, row).await.links(visit.actions(&[ActionId::CreateRole], ""))
 }
 
 /// Lists the tokens of one user, or all visible tokens if `user` is empty.
@@ -147,10 +153,10 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
             visit.clock.relative(token.created),
             visit.clock.relative(token.last_used),
             visit.clock.relative(token.expires),
-            Cell::links(visit.actions(&["revoke-token"], &token.id.to_string())),
+            Cell::links(visit.actions(&[ActionId::RevokeToken], &token.id.to_string())),
         ]
     };
-    list.section(visit, row).await.links(visit.actions(&["create-token"], user))
+    list.section(visit, row).await.links(visit.actions(&[ActionId::CreateToken], user))
 }
 
 pub(super) async fn user(visit: &Visit) -> Result<Page> {
@@ -178,16 +184,16 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
     ];
     let lock_outs = is_locked(&user).then(|| {
         let table = Block::Table(Table::of_objects(&visit.clock, &user.lock_outs));
-        Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
+        Section::new("Locked out").links(visit.actions(&[ActionId::UnlockUser], name)).block(table)
     });
 
     // A person signs in through a provider, and therefore has neither a password nor trust rules.
-    let actions: &[&str] = if user.person.is_some() {
-        &["edit-user", "attach-identity", "delete-user"]
+    let actions: &[ActionId] = if user.person.is_some() {
+        &[ActionId::EditUser, ActionId::AttachIdentity, ActionId::DeleteUser]
     } else {
-        &["edit-user", "edit-trust", "attach-identity", "delete-user"]
+        &[ActionId::EditUser, ActionId::EditTrust, ActionId::AttachIdentity, ActionId::DeleteUser]
     };
-    let set_password = visit.actions(if user.person.is_some() { &[] } else { &["set-password"] }, name);
+    let set_password = visit.actions(if user.person.is_some() { &[] } else { &[ActionId::SetPassword] }, name);
 
     Ok(Page::new("people", name)
         .links(visit.history(name))

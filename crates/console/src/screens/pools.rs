@@ -7,6 +7,7 @@ use quartermaster_types::api::{self as api, GateState, Pool, PoolFilter, QuotaSt
 
 use super::{own_items, top, usage};
 use crate::api::Result;
+use crate::forms::ActionId;
 use crate::list::{Filter, List, SEARCH, first_pages};
 use crate::url::Url;
 use crate::view::{Block, Cell, Control, Form, Input, Link, Notice, Page, Section, Table, Tone, joined};
@@ -31,7 +32,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     };
 
     Ok(Page::new("pools", "Pools and slaves")
-        .actions(visit.actions(&["create-pool"], ""))
+        .actions(visit.actions(&[ActionId::CreatePool], ""))
         .section(stack_items)
         .section(visit.may(Right::View).then(|| active_stacks(visit, &stacks)))
         // One search box serves both lists. It appears whenever either list shows its own filter form.
@@ -129,9 +130,9 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .lead(&pool.description)
         .notice(literals_notice)
         .links(visit.history(name))
-        .actions(visit.actions(if pool.fixed { &[] } else { &["edit-pool"] }, name))
+        .actions(visit.actions(if pool.fixed { &[] } else { &[ActionId::EditPool] }, name))
         .actions(visit.actions(gate_actions(&pool), name))
-        .actions(visit.actions(if pool.fixed { &[] } else { &["delete-pool"] }, name))
+        .actions(visit.actions(if pool.fixed { &[] } else { &[ActionId::DeletePool] }, name))
         .section(own_items::of(visit, Topic::Pool, &[name]).await)
         .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(unallocated_tile))))
         .section(usage::of_pool(visit, name).await.links(usage_link))
@@ -151,7 +152,7 @@ pub(super) async fn slaves_of_pool(visit: &Visit) -> Result<Page> {
 }
 
 fn move_slaves(visit: &Visit, pool: &Pool) -> Vec<Link> {
-    visit.actions(if pool.fixed { &[] } else { &["move-slaves"] }, &pool.name)
+    visit.actions(if pool.fixed { &[] } else { &[ActionId::MoveSlaves] }, &pool.name)
 }
 
 /// Shows the slaves and patterns that a pool lists, which need not match any slave yet.
@@ -191,7 +192,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
 
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
-        .actions(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
+        .actions(visit.actions(&[ActionId::MoveSlave, ActionId::LabelSlave, ActionId::ForgetSlave], id))
         .section(own_items::of_slave(visit, &slave).await)
         .section(Section::new("Slave").half().block(Block::facts(facts)))
         .section(usage::of_slave(visit, id).await.half()))
@@ -246,10 +247,10 @@ pub(super) fn used(visit: &Visit, pool: &Pool) -> Cell {
 }
 
 /// Returns the actions for a pool's gate. Only a pool with a budget has any.
-fn gate_actions(pool: &Pool) -> &'static [&'static str] {
+fn gate_actions(pool: &Pool) -> &'static [ActionId] {
     match pool.gate.filter(|gate| gate.budget_bytes.is_some()) {
-        Some(gate) if gate.open_until.is_some() => &["edit-gate", "open-gate", "cancel-opening"],
-        Some(_) => &["edit-gate", "open-gate"],
+        Some(gate) if gate.open_until.is_some() => &[ActionId::EditGate, ActionId::OpenGate, ActionId::CancelOpening],
+        Some(_) => &[ActionId::EditGate, ActionId::OpenGate],
         None => &[],
     }
 }

@@ -15,6 +15,7 @@ use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use super::usage::BarValues;
 use super::{period, usage};
 use crate::api::Result;
+use crate::forms::ActionId;
 use crate::url::Url;
 use crate::view::{
     Block, Cell, Chart, Control, Input, Link, Page, Section, Table, Tone, Unit, hours, joined, readable, sentence,
@@ -175,14 +176,14 @@ fn buttons(visit: &Visit, license: &ExpiringLicense) -> Vec<Link> {
     }
 
     let is_short = license.verdict.as_ref().is_some_and(|verdict| verdict.result == Sufficiency::Short);
-    let mut buttons = visit.actions(&["renew-license"], &license.id);
+    let mut buttons = visit.actions(&[ActionId::RenewLicense], &license.id);
     for renew in &mut buttons {
         renew.is_primary = is_short && license.acceptance.is_none();
     }
     if license.acceptance.is_some() {
-        buttons.extend(visit.actions(&["withdraw-acceptance"], &license.id));
+        buttons.extend(visit.actions(&[ActionId::WithdrawAcceptance], &license.id));
     } else if !license.losses.is_empty() && visit.rules.accepts_expiries() {
-        buttons.extend(visit.actions(&["accept-expiry"], &license.id));
+        buttons.extend(visit.actions(&[ActionId::AcceptExpiry], &license.id));
     }
     buttons
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::usage::BarValues;
 use super::{features, journal, own_items, period, usage};
 use crate::api::Result;
-use crate::forms::SEAT_RULES;
+use crate::forms::{ActionId, SEAT_RULES};
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
 use crate::view::{Block, Cell, Chart, Notice, Page, Section, Table, Tone, Unit, grouped};
@@ -28,7 +28,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.is_stale().then_some(leases_paused))
-        .links(visit.actions(&["bind-seats"], ""))
+        .links(visit.actions(&[ActionId::BindSeats], ""))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
         .section(sessions(visit, "").await)
         .section(refusals(visit, "").await))
@@ -94,14 +94,15 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
     let (peaks, denials) = history(visit, name).await?;
 
     let can_cancel = seats.waiting > 0 && seats.limits.is_some() && visit.may(Right::ManageSeats);
-    let queue_actions: &[&str] = if can_cancel { &["cancel-waiting"] } else { &[] };
+    let queue_actions: &[ActionId] = if can_cancel { &[ActionId::CancelWaiting] } else { &[] };
 
     let binding = seats.binding.as_ref();
     let stale_reading = binding.filter(|binding| binding.stale).map(|binding| {
         let reason = format!("Feature {} of source {} has no recent reading.", binding.feature, binding.source);
         Notice::new(Tone::Warning, "No seats are granted.").more(reason)
     });
-    let binding_actions: &[&str] = if binding.is_some() { &["rebind-seats", "unbind-seats"] } else { &[] };
+    let binding_actions: &[ActionId] =
+        if binding.is_some() { &[ActionId::RebindSeats, ActionId::UnbindSeats] } else { &[] };
     let holders = match binding.filter(|binding| !binding.stale && visit.may(Right::View)) {
         Some(binding) => Some(features::holders(visit, &binding.source, &binding.feature).await),
         None => None,
@@ -111,7 +112,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .notice(stale_reading)
         .lead(&seats.description)
         .links(visit.history(name))
-        .actions(visit.actions(&["reserve-seats"], name))
+        .actions(visit.actions(&[ActionId::ReserveSeats], name))
         .actions(visit.actions(queue_actions, name))
         .actions(visit.actions(binding_actions, name))
         .section(own_items::of(visit, Topic::Seats, &[name]).await)
@@ -136,7 +137,10 @@ fn rules_section(visit: &Visit, seats: &SeatType) -> Section {
         .iter()
         .filter(|rule| visit.may(Right::View) || !names_others(rule.name))
         .map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &values[rule.name])));
-    Section::new("Limits").half().links(visit.actions(&["limit-seats"], &seats.product)).block(Block::facts(rules))
+    Section::new("Limits")
+        .half()
+        .links(visit.actions(&[ActionId::LimitSeats], &seats.product))
+        .block(Block::facts(rules))
 }
 
 fn reservations(seats: &SeatType) -> Section {
@@ -155,7 +159,12 @@ fn token_limits(visit: &Visit, seats: &SeatType) -> Option<Section> {
     let limits = seats.limits.as_ref()?;
     let rows = limits.iter().map(|limit| vec![Cell::text(&limit.principal), Cell::share(limit.used, limit.tokens)]);
     let table = Table::new(&["For", "In use"], rows).or("No user or group has a limit.");
-    Some(Section::new("Limits in tokens").half().links(visit.actions(&["limit-tokens"], &seats.product)).block(table))
+    Some(
+        Section::new("Limits in tokens")
+            .half()
+            .links(visit.actions(&[ActionId::LimitTokens], &seats.product))
+            .block(table),
+    )
 }
 
 /// Charts the daily peaks of the selected period and, if there were any, its true denials.
@@ -223,9 +232,9 @@ fn session_row(visit: &Visit, seat: &Seat) -> Vec<Cell> {
     };
 
     let action = match seat.state {
-        _ if seat.user != visit.identity.username => "release-seat",
-        SeatState::Waiting => "leave-queue",
-        _ => "return-seat",
+        _ if seat.user != visit.identity.username => ActionId::ReleaseSeat,
+        SeatState::Waiting => ActionId::LeaveQueue,
+        _ => ActionId::ReturnSeat,
     };
 
     vec![

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::licenses;
 use crate::api::Result;
-use crate::forms::SETTINGS;
+use crate::forms::{ActionId, SETTINGS};
 use crate::url::Url;
 use crate::view::{Block, Cell, Page, Section, Table, glossary, words};
 use crate::visit::Visit;
@@ -18,7 +18,7 @@ use crate::visit::Visit;
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let current: Settings = visit.api.get(Url::api("settings")).await?;
     let installed = licenses::installed(visit).await?;
-    let page = Page::new("settings", "Settings").actions(visit.actions(&["edit-settings"], ""));
+    let page = Page::new("settings", "Settings").actions(visit.actions(&[ActionId::EditSettings], ""));
     Ok(page.section(settings(visit, &current)).section(policies(visit, &current, &installed)))
 }
 
@@ -45,7 +45,7 @@ fn policies(visit: &Visit, settings: &Settings, installed: &[License]) -> Option
         vec![
             Cell::text(words(name)).note(meaning),
             Cell::text(words(choice)),
-            Cell::links(visit.actions(&["set-policy"], name)),
+            Cell::links(visit.actions(&[ActionId::SetPolicy], name)),
         ]
     });
     Some(Section::new("Policies").half().block(Block::Table(Table::new(&["Policy", "Choice", "Actions"], rows))))

@@ -14,6 +14,7 @@ use quartermaster_types::api::{
 
 use super::{features, own_items, period};
 use crate::api::Result;
+use crate::forms::ActionId;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
 use crate::view::{Bar, Block, Cell, Chart, Page, Section, Table, Tone, Unit, joined, words};
@@ -107,7 +108,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
 
     let page = Page::new("sources", &source.name)
         .links(visit.history(&source.name))
-        .actions(visit.actions(&["forget-source"], &source.name))
+        .actions(visit.actions(&[ActionId::ForgetSource], &source.name))
         .section(own_items::of(visit, Topic::Source, &[&source.name]).await)
         .section(Section::new("Source").half().block(facts));
     if source.kind.has_features() {

@@ -16,15 +16,13 @@ use quartermaster_core::signing::SignError;
 use quartermaster_presentation::issuing::{FLEXNET_HINT, Obstacle, ObstacleKind, name_and_id};
 use quartermaster_types::api::License;
 
+use super::ActionId;
 use super::Values;
-use super::acceptance::RENEW_ACTION;
 use super::action::Action;
 use crate::api::{Problem, Result};
 use crate::screens::licenses;
 use crate::visit::Visit;
 
-/// The action that issues the site's own quota or seats.
-pub(super) const OWN_ACTION: &str = "issue-license";
 /// Maximum number of licenses that one form installs, which is as many as the API judges together.
 const MAX_CHANGES: usize = 100;
 
@@ -33,7 +31,7 @@ pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values)
     let now = visit.clock.now;
     let rules = visit.rules;
 
-    let proposal = if action.id == OWN_ACTION {
+    let proposal = if action.id == ActionId::IssueLicense {
         let order = own::Order::parse(action, values)?;
         let installed = licenses::installed(visit).await?;
         blocking(move || order.propose(&installed, now, rules)).await?
@@ -41,7 +39,7 @@ pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values)
         let Some(inputs) = upload::read(visit, values).await? else { return Ok(None) };
         let installed = licenses::installed(visit).await?;
         let named = |id| (action.id == id).then(|| visit.param("name").to_owned());
-        let (renewed, replaced) = (named(RENEW_ACTION), named("replace-license"));
+        let (renewed, replaced) = (named(ActionId::RenewLicense), named(ActionId::ReplaceLicense));
         let answers = values.clone();
         blocking(move || copies::Import { inputs, installed, now, rules, renewed, replaced }.propose(&answers)).await?
     } else {
