@@ -8,6 +8,7 @@ mod navigation;
 mod overview;
 mod owners;
 mod pages;
+mod pool_fields;
 mod previews;
 mod prose;
 mod statements;
