@@ -167,6 +167,7 @@ impl Year {
 
         let body = self.site.run_job(SCRIPT_HOST, command);
         self.mail("the script on db-1", &body);
+        self.site.wait_for_token_uses(self.today);
     }
 
     /// Lets every slave use its daily amount.

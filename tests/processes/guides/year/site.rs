@@ -6,10 +6,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
+use jiff::{Timestamp, ToSpan as _};
 use parking_lot::Mutex;
 use quartermaster_testkit::{Command, MockServer, Output, free_address, unix_seconds, wait_for};
+use serde_json::Value;
 
 use super::vendors::{Servers, Vendor};
 use super::{ADMIN_HOST, SCRIPT_HOST, cron, utc};
@@ -58,6 +59,18 @@ impl Site {
         }
         site.renew_token();
         site
+    }
+
+    /// Keeps the story from running more than three weeks ahead of the node's records of token use. The node writes them
+    /// every ten seconds of real time, in which a fast machine gets through two months. A token would then seem unused
+    /// before its expiry, or still in use long after it was replaced.
+    pub(super) fn wait_for_token_uses(&self, today: Date) {
+        let day = |token: &Value| token["last_used"].as_str()?.get(..10)?.parse::<Date>().ok();
+        wait_for("the uses of tokens are recorded", || {
+            let tokens = self.cluster.get(0, "/api/v1/tokens?user=admin");
+            let latest = tokens["items"].as_array().expect("a list").iter().filter_map(day).max();
+            if latest > Some(today - 3.weeks()) { Ok(()) } else { Err(tokens.to_string()) }
+        });
     }
 
     /// Replaces the token of the test's own requests, which cannot last for more than a year.
