@@ -25,6 +25,9 @@ def arguments() -> argparse.Namespace:
     check.add_argument("--binary", type=Path, required=True, help="the build to check")
     fixtures = list((ROOT / "tests" / "released").iterdir())
     check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: all releases)")
+    check.add_argument(
+        "--fewer-repetitions", action="store_true", help="use the additions since 0.4 only with its data and the latest release's"
+    )
     return parser.parse_args()
 
 
@@ -35,7 +38,7 @@ def main() -> None:
         requests = fixture.make(options.binary.resolve(), options.out)
         record.record(options.binary.resolve(), options.out, requests)
     else:
-        check.main(options.binary.resolve(), options.fixtures)
+        check.main(options.binary.resolve(), options.fixtures, options.fewer_repetitions)
 
 
 if __name__ == "__main__":

@@ -89,7 +89,7 @@ def expected_surface(directory: Path) -> dict[str, Any]:
 
 
 def check(verdict: Verdict, binary: Path, directory: Path) -> None:
-    """Runs all checks for one release."""
+    """Opens all of a release's archives, and compares its responses and interfaces."""
     release = version_of(directory)
     requests = expected_responses(directory)
     promised = expected_surface(directory)
@@ -109,7 +109,8 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
         if FLUSH_METRIC in promised["metrics"]:
             # An optimized build gets here before its first flush, which creates the metric.
             wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(fixture))
-        check_surface(verdict, promised, read_surface(fixture))
+        # Reading the commands starts the binary hundreds of times.
+        check_surface(verdict, promised, read_surface(fixture, with_commands="commands" in promised))
 
         check_writes(verdict, fixture)
         check_finalizing(verdict, fixture)
@@ -128,16 +129,14 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
         check_rescue(verdict, fixture)
 
     if release >= (0, 4):
-        check_additions(verdict, binary, directory)
+        with TemporaryDirectory(prefix="quartermaster-released-") as folder:
+            unpack(directory / "pair.tar.gz", Path(folder))
+            pair.check(verdict.expect, binary, Path(folder), release)
 
 
 def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
     """Uses what version 0.4 and later ones added, under both the release's rules and the newest ones."""
     release = version_of(directory)
-    with TemporaryDirectory(prefix="quartermaster-released-") as folder:
-        unpack(directory / "pair.tar.gz", Path(folder))
-        pair.check(verdict.expect, binary, Path(folder), release)
-
     for finalize in (False, True):
         with open_fixture(binary, directory, archives=("node", "user")) as fixture:
             client = Client(fixture.node, fixture.home)
@@ -354,26 +353,36 @@ def print_verdict(verdict: Verdict) -> None:
         raise SystemExit(1)
 
 
-def check_in_worker(binary: Path, directory: Path, ports: range) -> Verdict:
+def check_in_worker(binary: Path, directory: Path, ports: range, uses_additions: bool) -> Verdict:
     # A port looks free while its node restarts, so concurrent checks must not choose from the same ones.
     local.PORTS = ports
     verdict = Verdict()
     verdict.subject = f"{directory.name}: "
     try:
         check(verdict, binary, directory)
+        if uses_additions:
+            check_additions(verdict, binary, directory)
     except Problem as problem:
         verdict.judge("the check cannot continue", [problem])
     return verdict
 
 
-def main(binary: Path, releases: list[Path]) -> None:
+def main(binary: Path, releases: list[Path], omits_repetitions: bool) -> None:
     for directory in releases:
         if not (directory / "answers.json").is_file():
             raise Problem(f"{directory} is not a fixture")
 
     # The newest releases have the most checks, so they start first.
     releases = sorted(releases, key=version_of, reverse=True)
-    tasks = [(binary, directory, local.PORTS[number :: len(releases)]) for number, directory in enumerate(releases)]
+    with_additions = [directory for directory in releases if version_of(directory) >= (0, 4)]
+    if omits_repetitions:
+        # Each release repeats the suites of all earlier ones. The oldest skips the most rules, and the latest has every suite.
+        with_additions = with_additions[:1] + with_additions[-1:]
+
+    tasks = [
+        (binary, directory, local.PORTS[number :: len(releases)], directory in with_additions)
+        for number, directory in enumerate(releases)
+    ]
     workers = min(len(tasks), RELEASES_PER_CORE * len(os.sched_getaffinity(0)))
 
     total = Verdict()

@@ -59,14 +59,14 @@ def scraped_metrics(fixture: RunningFixture) -> dict[str, Any]:
     return surface.metrics(request(fixture.node.metrics, "GET", "/metrics").text)
 
 
-def read_surface(fixture: RunningFixture) -> dict[str, Any]:
+def read_surface(fixture: RunningFixture, with_commands: bool = True) -> dict[str, Any]:
     """Returns a build's interfaces. Send the requests first, because some metrics only exist once they have been used."""
-    commands = surface.commands(fixture.binary)
+    commands = surface.commands(fixture.binary) if with_commands else {}
     document = questions.send(questions.question("/api/v1/openapi.json"), fixture.node.api, "", fixture.credentials()).json()
     return {
         "openapi": document,
         "commands": commands,
-        "settings": surface.settings(commands),
+        "settings": surface.settings(commands) if with_commands else {},
         "metrics": scraped_metrics(fixture),
     }
 
