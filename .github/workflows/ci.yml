@@ -37,7 +37,7 @@ jobs:
           - steps: --rest unit
           - steps: --rest in_memory docs
           - steps: --rest processes
-          - steps: released restore generated python browser panels chart packages
+          - steps: released upgrade restore generated python browser panels chart packages
     runs-on: ubuntu-latest
     container:
       image: rust:1.95-bookworm
@@ -52,6 +52,8 @@ jobs:
         with:
           cache: test-${{ strategy.job-index }}
       - run: scripts/test ${{ matrix.steps }}
+        # The job `soak` builds the latest release, and upgrades from it.
+        env: { QM_ALLOW_SKIP: latest-release }
 
   macos:
     if: github.event_name != 'schedule'

@@ -12,6 +12,9 @@ Rules 13 add replaced renewals, and borrowed seats that end early. Under rules 1
 and without levels send duplicates. Rules 15 add accepted expiries.
 Since 0.5, each build also catches up from an incremental snapshot of the other.
 
+With --brief, only the first node is rolled back, and the leader is killed once while both builds run. That leaves out the
+transfers, the chosen elections and the snapshots, and so every check that depends on the machine's speed.
+
 Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """
 
@@ -225,6 +228,24 @@ class Upgrade:
         before_last()
         self.step(self.nodes[-1], self.new)
 
+    def roll_briefly(self, before_last: Callable[[], None]) -> None:
+        first, second, last = self.nodes
+        self.clients.during("all run the old build", lambda: None)
+        for node, binary in ((first, self.new), (first, self.old), (first, self.new)):
+            self.step(node, binary)
+
+        leader = self.cluster.leader_first()[0]
+        self.clients.during(f"the leader {self.named(leader)} is killed", partial(self.crash, leader))
+        self.step(second, self.new)
+        before_last()
+        self.step(last, self.new)
+
+    def crash(self, leader: Member) -> None:
+        """Kills the leader, and restarts it once the others accept writes again."""
+        leader.kill()
+        self.leadership(self.cluster.running()[0])  # This logs in, which is a write.
+        leader.start()
+
     def check_versions(self) -> None:
         """Checks that `status` of both builds has the version of every node, whichever build leads."""
         expected = {node.name: version(node.binary) for node in self.nodes}
@@ -306,8 +327,9 @@ class Upgrade:
             node.stop()
             run(self.new, "journal", "verify", "--data-dir", node.data)
 
-    def run(self, finalize: bool, victim: str) -> None:
-        self.roll(self.too_early if finalize else lambda: None)
+    def run(self, finalize: bool, victim: str, is_brief: bool) -> None:
+        roll = self.roll_briefly if is_brief else self.roll
+        roll(self.too_early if finalize else lambda: None)
         if finalize:
             before = self.rules()
             self.clients.during("finalized", lambda: self.finalize(victim))
@@ -328,6 +350,7 @@ def arguments() -> argparse.Namespace:
     )
     parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
     parser.add_argument("--no-finalize", action="store_true", help="upgrade the nodes, but do not finalize")
+    parser.add_argument("--brief", action="store_true", help="the smallest size, which `scripts/test upgrade` runs")
     parser.add_argument("--formed-by", choices=FORMED_BY, default="both", help="how the released clusters form")
     parser.add_argument("--victim", choices=VICTIMS, help="the node to kill while finalizing (default: one run for each)")
     return parser.parse_args()
@@ -345,7 +368,7 @@ def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: b
         cluster.install_licenses({**LARGE_LICENSE, "stack": "enterprise"})
 
         upgrade = Upgrade(cluster, current_binary())
-        upgrade.run(not options.no_finalize, victim)
+        upgrade.run(not options.no_finalize, victim, options.brief)
 
     print(upgrade.clients.summary())
     for wait, description in upgrade.clients.waits:
