@@ -22,11 +22,20 @@ fn main() {
     generate_manual();
 }
 
-/// Links the binary with the linker that `QM_LINKER` names, such as `bfd`. RUSTFLAGS would recompile every dependency.
+/// Applies the tests' choices for linking the binary. RUSTFLAGS would recompile every dependency.
+///
+/// `QM_LINKER` names a linker, such as `bfd`. `QM_NO_PIE=1` gives an unoptimized binary a fixed address. That saves half a
+/// million relocations, which are a third of the cost of each of the tests' commands.
 fn choose_linker() {
     println!("cargo::rerun-if-env-changed=QM_LINKER");
     if let Ok(linker) = env::var("QM_LINKER") {
         println!("cargo::rustc-link-arg-bins=-fuse-ld={linker}");
+    }
+
+    println!("cargo::rerun-if-env-changed=QM_NO_PIE");
+    let is_set = |name: &str, value: &str| env::var(name).is_ok_and(|found| found == value);
+    if is_set("QM_NO_PIE", "1") && is_set("PROFILE", "debug") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
     }
 }
 
