@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_presentation::health::OLD_AGENTS;
+use quartermaster_presentation::health::{Kind, kinds};
 use quartermaster_types::{duration, quantity, text};
 
 use crate::print;
@@ -144,7 +144,7 @@ pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<Str
 
 /// Warns if backups are scheduled but no node can make them.
 pub(crate) async fn backup_schedule(client: &Client) {
-    if let Some(warning) = attention_warning(client, "no_backup_folder").await {
+    if let Some(warning) = attention_warning(client, kinds::NO_BACKUP_FOLDER).await {
         warn(&warning);
     }
 }
@@ -152,14 +152,14 @@ pub(crate) async fn backup_schedule(client: &Client) {
 /// Warns if some agents are too old to follow a pool's settings for its gate, which stops logs when the quota is used
 /// up.
 pub(crate) async fn old_agents(client: &Client) {
-    if let Some(warning) = attention_warning(client, OLD_AGENTS).await {
+    if let Some(warning) = attention_warning(client, kinds::OLD_AGENTS).await {
         warn(&warning);
     }
 }
 
 /// Looks for a problem of this kind among those that `status` lists. Returns it as a warning, if there is one and the
 /// caller may see it.
-pub(crate) async fn attention_warning(client: &Client, kind: &str) -> Option<String> {
-    let item = client.attention().await.ok()?.items.into_iter().find(|item| item.kind == kind)?;
+pub(crate) async fn attention_warning(client: &Client, kind: &Kind) -> Option<String> {
+    let item = client.attention().await.ok()?.items.into_iter().find(|item| kind.includes(item))?;
     Some(format!("{}; {}", item.text, item.next_step))
 }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::health::OLD_AGENTS;
+use quartermaster_presentation::health::kinds::OLD_AGENTS;
 use quartermaster_types::quantity::counted;
 use serde_json::{Value, json};
 

@@ -13,7 +13,7 @@ use quartermaster_client::types::{
 };
 use quartermaster_client::{Client, Request};
 use quartermaster_core::projection::status::silence::MIN_SILENCE_MS;
-use quartermaster_presentation::health::{self, has_leader};
+use quartermaster_presentation::health::{self, Kind, has_leader, kinds};
 use quartermaster_types::quantity::counted;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -27,17 +27,6 @@ use crate::{ClientOptions, Exit, Failure, Response, runtime, times};
 const GRACE: Duration = Duration::from_secs(3);
 /// Maximum number of items below the summary, unless `--all` is given. Monitoring systems truncate long output.
 const MAX_LISTED: usize = 20;
-/// The kinds that also have notes, so that a summary says nothing about the level of the items that it counts.
-const MIXED_KINDS: [&str; 8] = [
-    "all_slaves_silent",
-    "license_expired",
-    "missing_data",
-    "no_seat_free",
-    "pool_runs_out",
-    "pool_warning_count",
-    "stack_runs_out",
-    "violation_ahead",
-];
 /// Minimum length of an abbreviated license id, so that it selects no other license by accident.
 const MIN_ID_CHARS: usize = 8;
 
@@ -141,7 +130,7 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
 
     let mut items = answer.items;
     items.retain(|item| lists_all || !is_note(item));
-    for item in items.iter_mut().filter(|item| item.kind == "license_expiring" && !item.can_accept) {
+    for item in items.iter_mut().filter(|item| kinds::LICENSE_EXPIRING.includes(item) && !item.can_accept) {
         // Until its upgrade is finalized, a cluster cannot record that the drop is intended.
         if let Some(id) = item.name.as_deref().and_then(|id| id.get(..MIN_ID_CHARS)) {
             item.next_step += &format!("; if the drop is intended, add `--ignore license_expiring:{id}` to this check");
@@ -166,7 +155,7 @@ fn unknown_kinds<'a>(ignore: &'a [Selector], answer: &Answer) -> BTreeSet<&'a st
         return BTreeSet::new();
     }
 
-    let is_known = |kind: &str| health::is_known_kind(kind) || answer.items.iter().any(|item| item.kind == kind);
+    let is_known = |kind: &str| Kind::named(kind).is_some() || answer.items.iter().any(|item| item.kind == kind);
     ignore.iter().map(|selector| selector.kind.as_str()).filter(|kind| !is_known(kind)).collect()
 }
 
@@ -275,7 +264,8 @@ impl Counts {
         for item in &answer.items {
             // A summary has the level of its worst item, which the others do not always share.
             let count = item.summarizes.unwrap_or(1);
-            let alike = if MIXED_KINDS.contains(&item.kind.as_str()) { 1 } else { count };
+            let has_several_levels = Kind::of(item).is_some_and(|kind| kind.levels.len() > 1);
+            let alike = if has_several_levels { 1 } else { count };
             let (level, certain) = match item.severity {
                 Severity::Error => (&mut counts.problems, alike),
                 Severity::Warn if health::is_urgent(item, answer.now) => (&mut counts.urgent, 1),
@@ -324,12 +314,16 @@ mod tests {
         let now = Timestamp::from_millis(0);
         let summary = |severity, kind| health::item(severity, Topic::Other, kind, "").summarizes(40);
         for (item, state, text) in [
-            (summary(Severity::Info, "missing_data"), State::Ok, "no problems or warnings"),
-            (summary(Severity::Warn, "missing_data"), State::Warning, "1 warning, 39 other items"),
-            (summary(Severity::Warn, "orphan_slave"), State::Warning, "40 warnings"),
-            (summary(Severity::Warn, "pool_over_quota").due(now), State::Critical, "1 urgent warning, 39 other items"),
-            (summary(Severity::Error, "license_expired"), State::Critical, "1 problem, 39 other items"),
-            (summary(Severity::Error, "pool_violated_slave_count"), State::Critical, "40 problems"),
+            (summary(Severity::Info, kinds::MISSING_DATA), State::Ok, "no problems or warnings"),
+            (summary(Severity::Warn, kinds::MISSING_DATA), State::Warning, "1 warning, 39 other items"),
+            (summary(Severity::Warn, kinds::ORPHAN_SLAVE), State::Warning, "40 warnings"),
+            (
+                summary(Severity::Warn, kinds::POOL_OVER_QUOTA).due(now),
+                State::Critical,
+                "1 urgent warning, 39 other items",
+            ),
+            (summary(Severity::Error, kinds::LICENSE_EXPIRED), State::Critical, "1 problem, 39 other items"),
+            (summary(Severity::Error, kinds::POOL_VIOLATED_SLAVE_COUNT), State::Critical, "40 problems"),
         ] {
             let counts = Counts::of(&Answer {
                 items: vec![item],

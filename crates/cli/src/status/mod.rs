@@ -13,7 +13,7 @@ use quartermaster_client::types::{
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Advice as _, Digest, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, problems,
+    self, Advice as _, Digest, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, kinds, problems,
 };
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
@@ -202,12 +202,10 @@ impl Overview {
         }
 
         let mut items = health::attention(&self.cluster, |time| time.to_string());
-        items.extend(self.messages.iter().flat_map(|messages| &messages.items).map(|message| {
-            let item = health::item(message.severity, Topic::License, &message.category, &message.text);
-            item.next("see all messages", "message list")
-        }));
+        let messages = self.messages.iter().flat_map(|messages| &messages.items);
+        items.extend(messages.map(|message| health::item_of_message(message).next("see all messages", "message list")));
         let notices = self.identity.iter().flat_map(|identity| &identity.notices);
-        items.extend(notices.map(|notice| health::item(Severity::Info, Topic::License, "license_notice", notice)));
+        items.extend(notices.map(|notice| health::item(Severity::Info, Topic::License, kinds::LICENSE_NOTICE, notice)));
         health::sort(&mut items, self.cluster.time);
         items
     }
@@ -231,7 +229,7 @@ impl Overview {
         // The forecast's notes go last, because they lie further ahead than anything that needs attention.
         let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
         let notes = health::upcoming(forecast, attention, now)
-            .map(|ahead| health::item(Severity::Info, Topic::Other, "forecast", ahead.text.trim_end_matches('.')));
+            .map(|ahead| health::item(Severity::Info, Topic::Other, kinds::FORECAST, ahead.text.trim_end_matches('.')));
         let items: Vec<AttentionItem> = attention.iter().cloned().chain(notes).collect();
         lines.extend(attention_lines(&items, now, lists_all));
         format_lines(lines)

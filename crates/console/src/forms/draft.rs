@@ -17,7 +17,7 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::login::check_password;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::health::OLD_AGENTS;
+use quartermaster_presentation::health::kinds::OLD_AGENTS;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{LicenseWarningsQuery, PlannedLicense, Refusal, SignedPosition, TokenAnswer};
 
@@ -355,7 +355,7 @@ impl<'a> Draft<'a> {
             page = page.notice(token::notice(self.visit));
         }
         if matches!(action.id, ActionId::EditGate | ActionId::OpenGate) {
-            let old_agents = self.visit.attention.iter().flatten().find(|item| item.kind == OLD_AGENTS);
+            let old_agents = self.visit.attention.iter().flatten().find(|item| OLD_AGENTS.includes(item));
             page = page.notice(old_agents.map(|item| Notice::new(Tone::Warning, sentence(&item.text))));
         }
         page

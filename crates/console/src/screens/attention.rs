@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::health::{self, Digest, Row};
+use quartermaster_presentation::health::{self, Digest, Kind, Row, kinds};
 use quartermaster_types::api::{AttentionItem, Remedy, Severity, Topic};
 use quartermaster_types::quantity::counted;
 
@@ -13,9 +13,6 @@ use crate::forms::{self, ActionId};
 use crate::url::Url;
 use crate::view::{Cell, Link, Prose, Summary, Table, Tone, grouped, readable, sentence};
 use crate::visit::Visit;
-
-/// The kinds of items whose next step contains a name that a user has chosen. All other steps are fixed sentences.
-const STEPS_WITH_NAMES: [&str; 3] = ["host_name_mismatch", "unlisted_without_quota", "upgrade"];
 
 /// Returns the badge and the list for the page header. `items` is sorted with the most severe one first.
 pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
@@ -105,7 +102,7 @@ fn subject(item: &AttentionItem, text: &str) -> Option<Range<usize>> {
 
 pub(super) fn next_step(visit: &Visit, item: &AttentionItem) -> Prose {
     // The API's advice for these items names a command, which the console's forms make unnecessary.
-    let step = if item.kind == "no_license" {
+    let step = if kinds::NO_LICENSE.includes(item) {
         "upload a license, or issue your own"
     } else if item.can_accept {
         "install a renewal, or accept the expiry if the drop is intended"
@@ -113,7 +110,7 @@ pub(super) fn next_step(visit: &Visit, item: &AttentionItem) -> Prose {
         &item.next_step
     };
     let step = sentence(&visit.clock.localize(step));
-    if STEPS_WITH_NAMES.contains(&item.kind.as_str()) { Prose::plain(&step) } else { Prose::fixed(&step) }
+    if Kind::of(item).is_some_and(|kind| kind.has_name_in_step) { Prose::plain(&step) } else { Prose::fixed(&step) }
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {
@@ -197,11 +194,13 @@ fn page_of(visit: &Visit, item: &AttentionItem) -> Url {
         // An agent has no page, but its slaves are named after its host.
         (Topic::Agent, host) => visit.page("pools").with("search", host.unwrap_or_default()),
         (Topic::Token, _) => visit.page("people"),
-        (Topic::Stack, _) if item.kind.starts_with("late_usage") => {
+        (Topic::Stack, _) if kinds::LATE_USAGE.includes(item) || kinds::LATE_USAGE_REFUSED.includes(item) => {
             visit.page("statement").with("period", "last-90-days")
         }
         (Topic::Stack, _) => visit.page("usage"),
-        (Topic::Pool, None) if item.kind == "violation_ahead" => visit.page("pools").with("sort", "pools.-Days over"),
+        (Topic::Pool, None) if kinds::VIOLATION_AHEAD.includes(item) => {
+            visit.page("pools").with("sort", "pools.-Days over")
+        }
         (Topic::Pool, None) => visit.page("pools"),
         (Topic::Slave, None) => visit.page("pools").with("slaves.state", "silent"),
         (Topic::Seats, None) => visit.page("seats"),

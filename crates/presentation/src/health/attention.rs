@@ -3,12 +3,14 @@
 //! All items here are derived from the status response of one node, the *responding node*. A node is *rejected* if it
 //! has a valid certificate, but cannot be the member that it claims to be.
 
-use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
+use quartermaster_types::api::{
+    AttentionItem, Cluster, Member, MemberRole, Message, Remedy, Severity, Timestamp, Topic,
+};
 use quartermaster_types::duration::{self, DAY_MS};
 
 use super::{
-    REGAIN_MAJORITY, Voters, are_apart, certificates, disk, failed_backup, furthest, is_catching_up, is_known_kind,
-    is_rejected, next_upgrade_step, node_name, time_problem, why_not_working, working_voters,
+    Kind, REGAIN_MAJORITY, Voters, are_apart, certificates, disk, failed_backup, furthest, is_catching_up, is_rejected,
+    kinds, next_upgrade_step, node_name, time_problem, why_not_working, working_voters,
 };
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
@@ -21,12 +23,21 @@ const MAX_BACKUP_AGE_DAYS: u64 = 7;
 const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";
 
 /// Creates an item without a next step.
-pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
-    debug_assert!(is_known_kind(kind), "add {kind} to KINDS, or `status --check --ignore` calls it unknown");
+pub fn item(severity: Severity, topic: Topic, kind: &Kind, text: impl Into<String>) -> AttentionItem {
+    debug_assert!(kind.levels.contains(&severity), "add {severity} to the levels of {}", kind.name);
+    item_of_any_kind(severity, topic, kind.name, text.into())
+}
+
+/// Creates an item from a message, for a node that does not provide its items. The node decides the kind and severity.
+pub fn item_of_message(message: &Message) -> AttentionItem {
+    item_of_any_kind(message.severity, Topic::License, &message.category, message.text.clone())
+}
+
+fn item_of_any_kind(severity: Severity, topic: Topic, kind: &str, text: String) -> AttentionItem {
     AttentionItem {
         severity,
         kind: kind.to_owned(),
-        text: text.into(),
+        text,
         next_step: String::new(),
         command: None,
         topic,
@@ -109,13 +120,14 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
 
     items.extend(backup(cluster));
     items.extend(
-        next_upgrade_step(cluster)
-            .map(|step| item(Severity::Info, Topic::Cluster, "upgrade", "an upgrade is in progress").next(&step, "")),
+        next_upgrade_step(cluster).map(|step| {
+            item(Severity::Info, Topic::Cluster, kinds::UPGRADE, "an upgrade is in progress").next(&step, "")
+        }),
     );
     items
 }
 
-pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
+pub(super) fn warning(kind: &Kind, text: impl Into<String>) -> AttentionItem {
     item(Severity::Warn, Topic::Cluster, kind, text)
 }
 
@@ -129,7 +141,7 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
 
     if cluster.removed {
         let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);
-        add("node_removed", text, "remove it from the clients' address lists");
+        add(kinds::NODE_REMOVED, text, "remove it from the clients' address lists");
         // Its former peers no longer respond to it, so it would report all of them as down.
         return items;
     }
@@ -137,13 +149,13 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     if let Some(ms) = cluster.quorum_lost_ms {
         let text =
             format!("no majority has confirmed a leader for {} s: the cluster does not accept writes", ms / 1_000);
-        add("no_majority", text, step_without_majority(cluster));
+        add(kinds::NO_MAJORITY, text, step_without_majority(cluster));
     } else if cluster.leader.is_none() {
         let text = "no leader is known: the cluster has no quorum, or an election is in progress".to_owned();
-        add("no_majority", text, step_without_majority(cluster));
+        add(kinds::NO_MAJORITY, text, step_without_majority(cluster));
     }
     if let Some(text) = time_problem(cluster) {
-        add("time_not_set", text, "check the nodes' clocks first");
+        add(kinds::TIME_NOT_SET, text, "check the nodes' clocks first");
     }
     for conflict in conflicts(cluster) {
         add(conflict.kind, conflict.text, conflict.step);
@@ -153,13 +165,13 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     for member in cluster.members.iter().filter(|member| !is_rejected(cluster, member)) {
         let name = &member.name;
         if let Some(since) = member.down_since {
-            add("node_down", format!("node {name} has been down since {}", time(since)), START);
+            add(kinds::NODE_DOWN, format!("node {name} has been down since {}", time(since)), START);
             continue;
         }
         if !member.damaged_files.is_empty() {
             let text = format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
             add(
-                "node_damaged",
+                kinds::NODE_DAMAGED,
                 text,
                 "replace the node, starting from an empty disk, with `cluster prepare --replace`",
             );
@@ -172,14 +184,14 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         let only_lacks_quorum =
             member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
         if !only_lacks_quorum && let Some(text) = why_not_working(member) {
-            add("node_not_working", text, step_for_member(member));
+            add(kinds::NODE_NOT_WORKING, text, step_for_member(member));
         }
 
         match member.applied_seq.map(|seq| applied - seq) {
-            None => add("node_down", format!("node {name} is not responding"), START),
+            None => add(kinds::NODE_DOWN, format!("node {name} is not responding"), START),
             Some(lag) if lag > MAX_LAG => {
                 let step = "wait for it to catch up; if it does not, check its disk and its network";
-                add("node_behind", format!("node {name} is behind by {lag} records"), step);
+                add(kinds::NODE_BEHIND, format!("node {name} is behind by {lag} records"), step);
             }
             Some(_) => {}
         }
@@ -210,7 +222,7 @@ fn step_for_member(member: &Member) -> &'static str {
 
 /// A node whose data conflicts with that of the responding node.
 struct Conflict {
-    kind: &'static str,
+    kind: &'static Kind,
     text: String,
     step: &'static str,
 }
@@ -227,13 +239,13 @@ fn conflicts(cluster: &Cluster) -> Vec<Conflict> {
         let name = node_name(cluster, rejected.id);
         let step = if member.is_some_and(|member| member.state_differs) { CHOOSE } else { RESTORE };
         let text = format!("node {name} is rejected: {}", rejected.reason);
-        conflicts.push(Conflict { kind: "node_rejected", text, step });
+        conflicts.push(Conflict { kind: kinds::NODE_REJECTED, text, step });
     }
 
     for member in &cluster.members {
         if member.state_differs && !is_rejected(cluster, member) {
             let text = format!("the state of node {} differs from this node's", member.name);
-            conflicts.push(Conflict { kind: "state_differs", text, step: CHOOSE });
+            conflicts.push(Conflict { kind: kinds::STATE_DIFFERS, text, step: CHOOSE });
         }
     }
     conflicts
@@ -241,7 +253,7 @@ fn conflicts(cluster: &Cluster) -> Vec<Conflict> {
 
 fn overload(member: &Member) -> AttentionItem {
     let text = format!("node {} is overloaded, and is telling some clients to come back later", member.name);
-    warning("node_overloaded", text)
+    warning(kinds::NODE_OVERLOADED, text)
         .next("check the node's log, and see \"Overload\" in docs/reference/capacity.md", "")
 }
 
@@ -256,7 +268,7 @@ fn broken_links(cluster: &Cluster) -> Vec<AttentionItem> {
                 "the link between nodes {} and {} is broken: the cluster tolerates fewer failures",
                 one.name, other.name
             );
-            items.push(warning("broken_link", text).next(STEP, ""));
+            items.push(warning(kinds::BROKEN_LINK, text).next(STEP, ""));
         }
     }
     items
@@ -270,7 +282,7 @@ fn two_voters(cluster: &Cluster) -> Option<AttentionItem> {
 
     let text = "two voters tolerate no failure: the cluster stops if either of them fails";
     Some(
-        warning("two_voters", text)
+        warning(kinds::TWO_VOTERS, text)
             .next("add or promote a third voter; see \"Add a node\" in docs/operate/nodes.md", ""),
     )
 }
@@ -288,7 +300,7 @@ fn shared_machine(cluster: &Cluster) -> Option<AttentionItem> {
     let text = format!("{count} of {} voters run on machine {machine}: the cluster stops if it fails", voters.len());
     let step =
         "move nodes to other machines, one at a time; see \"Machines\" in docs/operate/kubernetes-maintenance.md";
-    Some(warning("shared_machine", text).next(step, ""))
+    Some(warning(kinds::SHARED_MACHINE, text).next(step, ""))
 }
 
 /// Returns a warning if a member's lookups of its peers fail or are slow.
@@ -302,14 +314,14 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
     let effect = if worst.has_address { "using the last known address" } else { "no address is known for that host" };
     let text = format!("node {} cannot reliably resolve {}{more} ({}): {effect}", member.name, worst.host, worst.error);
     Some(
-        warning("name_lookup", text)
+        warning(kinds::NAME_LOOKUP, text)
             .next("check the host name, and the name servers in the node's /etc/resolv.conf", ""),
     )
 }
 
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     if let Some((backup, failure)) = failed_backup(cluster) {
-        let item = warning("backup_failed", format!("the last backup {failure}"));
+        let item = warning(kinds::BACKUP_FAILED, format!("the last backup {failure}"));
         return Some(if backup.scheduled {
             item.next("check that node's log, and that its backup_folder is mounted, writable and not full", "")
         } else {
@@ -321,9 +333,9 @@ fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
 
     let item = match age {
-        None => warning("no_backup", "no backup has been created yet"),
+        None => warning(kinds::NO_BACKUP, "no backup has been created yet"),
         Some(ms) if ms > MAX_BACKUP_AGE_DAYS * DAY_MS => {
-            warning("backup_old", format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
+            warning(kinds::BACKUP_OLD, format!("the last verified backup is {} old", duration::rough(ms / 1_000)))
         }
         Some(_) => return None,
     };

@@ -6,7 +6,7 @@ use quartermaster_types::api::{AttentionItem, Cluster, Member, Timestamp};
 use quartermaster_types::duration::DAY_MS;
 
 use super::attention::warning;
-use super::{Advice as _, quoted};
+use super::{Advice as _, kinds, quoted};
 
 /// Certificates are listed this many days before they expire.
 const WARNING_DAYS: u64 = 30;
@@ -38,7 +38,7 @@ pub(super) fn distrusted(cluster: &Cluster, member: &Member) -> Option<Attention
     let text = format!("node {} cannot reconnect: its CA is not trusted by {}", member.name, names.join(", "));
     let step = "before you restart any node, repeat the step of \"A new CA\" in docs/operate/certificates.md that a \
         node has missed";
-    Some(warning("certificates_distrusted", text).next(step, ""))
+    Some(warning(kinds::CERTIFICATES_DISTRUSTED, text).next(step, ""))
 }
 
 /// Returns a warning if a member's certificates expire soon or have expired.
@@ -57,7 +57,7 @@ pub(super) fn ending(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     let folder = super::option("--out-dir", &format!("{name}.certs"));
     let command = format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host));
 
-    let item = warning("certificates_ending", format!("the certificates of {name} {when}"));
+    let item = warning(kinds::CERTIFICATES_ENDING, format!("the certificates of {name} {when}"));
     Some(item.due(end).next("renew them, passing --host for each name that clients use", &command))
 }
 
@@ -65,7 +65,7 @@ pub(super) fn unusable(member: &Member) -> Option<AttentionItem> {
     let error = member.certificates_error.as_ref()?;
     let text = format!("node {} has unusable certificate files: {error}", member.name);
     let step = "correct the files and reload the node before you restart any node";
-    Some(warning("certificates_unusable", text).next(step, ""))
+    Some(warning(kinds::CERTIFICATES_UNUSABLE, text).next(step, ""))
 }
 
 pub(super) fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
@@ -83,7 +83,7 @@ pub(super) fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
         names_by_site.iter().map(|(site, names)| format!("{} (site {site:.8})", names.join(", "))).collect();
     let text = format!("the nodes have certificates from different CAs: {}", groups.join("; "));
     let step = "give every node certificates from the new CA before you remove the old CA";
-    Some(warning("different_cas", text).next(step, ""))
+    Some(warning(kinds::DIFFERENT_CAS, text).next(step, ""))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::human;
 
 use super::attention::warning;
-use super::{Advice as _, item};
+use super::{Advice as _, item, kinds};
 
 /// A disk is nearly full if it has less than this much free space, or less than 10%.
 const MIN_FREE_BYTES: u64 = 1 << 30;
@@ -37,7 +37,7 @@ fn fills_up(member: &Member, now: Timestamp) -> Option<AttentionItem> {
         "the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}"
     );
     let full = Timestamp::from_millis(now.millis().saturating_add(DAY_MS * u64::from(forecast.days_left)));
-    Some(warning("disk_fills_up", text).due(full).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
+    Some(warning(kinds::DISK_FILLS_UP, text).due(full).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
@@ -47,7 +47,7 @@ fn nearly_full(member: &Member) -> Option<AttentionItem> {
     }
 
     let text = format!("node {} is low on disk space: {} of {} free", member.name, human(free), human(total));
-    Some(warning("disk_nearly_full", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
+    Some(warning(kinds::DISK_NEARLY_FULL, text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 fn skipped_merges(member: &Member) -> Option<AttentionItem> {
@@ -56,7 +56,7 @@ fn skipped_merges(member: &Member) -> Option<AttentionItem> {
     }
 
     let text = format!("node {} does not have enough disk space to compact its journal", member.name);
-    Some(warning("merges_skipped", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
+    Some(warning(kinds::MERGES_SKIPPED, text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 /// Returns an item if a member keeps fewer days of history than configured.
@@ -68,16 +68,17 @@ fn short_history(member: &Member) -> Option<AttentionItem> {
         // A forecast means that the disk is still too small. Without one, the history grows back by itself, so the item
         // is only informational.
         return Some(if member.disk_forecast.is_some() {
-            warning("dropped_for_room", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, "")
+            warning(kinds::DROPPED_FOR_ROOM, text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, "")
         } else {
-            item(Severity::Info, Topic::Cluster, "dropped_for_room", text).next("query another node for those days", "")
+            item(Severity::Info, Topic::Cluster, kinds::DROPPED_FOR_ROOM, text)
+                .next("query another node for those days", "")
         });
     }
 
     let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
     let text = format!("{keeps}; audit records use {audit} of the {limit} retention limit");
     Some(
-        item(Severity::Info, Topic::Cluster, "short_past", text)
+        item(Severity::Info, Topic::Cluster, kinds::SHORT_PAST, text)
             .next("raise the retention limit", SET_LIMIT)
             .offer(Remedy::EditSettings, ""),
     )

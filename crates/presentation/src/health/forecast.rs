@@ -7,6 +7,8 @@
 use quartermaster_core::projection::status::messages::EXPIRY_DAYS;
 use quartermaster_types::api::{AttentionItem, ForecastItem, ForecastKind, Timestamp};
 
+use super::Kind;
+
 /// How far ahead an overview looks. Only license expiries are forecast beyond this.
 const HORIZON_MS: u64 = 90 * 86_400_000;
 /// How long before its expiry a license needs attention.
@@ -26,18 +28,15 @@ pub fn upcoming<'a>(
 /// Returns true if an attention item names or summarizes an item of the forecast. The texts cannot be compared, because
 /// they come from separate requests and their numbers change in between.
 fn covers(item: &AttentionItem, prediction: &ForecastItem, now: Timestamp) -> bool {
-    let is_summary = item.name.is_none();
-    match (prediction.kind, item.kind.as_str()) {
-        (ForecastKind::License, "license_expiring") if is_summary => {
+    if Kind::of(item).is_none_or(|kind| kind.forecast != Some(prediction.kind)) {
+        return false;
+    }
+
+    match (prediction.kind, &item.name) {
+        (ForecastKind::License, None) => {
             prediction.runs_out_at.millis() <= now.millis().saturating_add(EXPIRY_NOTICE_MS)
         }
-        (ForecastKind::License, "license_expiring") => item.name == prediction.license,
-        (ForecastKind::Stack, "stack_runs_out")
-        | (ForecastKind::Pool, "pool_runs_out")
-        | (ForecastKind::Warnings, "violation_ahead")
-        | (ForecastKind::Seats, "no_seat_free" | "seats_run_out") => {
-            is_summary || item.name.as_ref() == Some(&prediction.name)
-        }
-        _ => false,
+        (ForecastKind::License, name) => *name == prediction.license,
+        (_, name) => name.as_ref().is_none_or(|name| *name == prediction.name),
     }
 }

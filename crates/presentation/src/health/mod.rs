@@ -8,21 +8,19 @@ mod certificates;
 mod command;
 mod disk;
 mod forecast;
-mod kinds;
+mod kind;
+pub mod kinds;
 mod ranking;
 
-pub use attention::{Advice, attention, item, problems, quoted};
+pub use attention::{Advice, attention, item, item_of_message, problems, quoted};
 pub use certificates::distrusts;
 pub use command::{ACCEPT_EXPIRY, option, with_name};
 pub use forecast::upcoming;
-pub use kinds::is_known_kind;
+pub use kind::{Impact, Kind};
 use quartermaster_types::api::{Backup, Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
 pub use ranking::{Digest, MAX_PER_KIND, Row, is_urgent, sort};
-
-/// The kind of the attention item about agents that are too old to obey a pool's settings for stopping its logs.
-pub const OLD_AGENTS: &str = "old_agents";
 
 /// The next step for a cluster without a majority.
 pub const REGAIN_MAJORITY: &str = "start the nodes that are down, or repair the network between them; if half of the \

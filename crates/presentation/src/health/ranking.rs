@@ -8,6 +8,8 @@ use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
 use quartermaster_types::duration::DAY_MS;
 
+use super::{Impact, Kind};
+
 /// Maximum number of items of each kind that a client can request.
 pub const MAX_PER_KIND: usize = 1_000;
 /// A warning without a deadline ranks like one that is due in this many days.
@@ -15,29 +17,7 @@ const UNDATED_DAYS: u64 = 30;
 /// Maximum number of rows in an overview, unless there are more errors and urgent warnings.
 const MAX_ROWS: usize = 6;
 
-/// The kinds of warnings that hold up jobs or logs now, most urgent first. `no_seat_free` is last, so that a seat
-/// type's row starts with a more specific reason for the wait if there is one.
-const BLOCKING_KINDS: [&str; 6] = [
-    "pool_gate_closed",
-    "seats_paused",
-    "seat_queue_blocked",
-    "seat_request_too_large",
-    "seat_backlog",
-    "no_seat_free",
-];
-/// The kinds of warnings about today's volume, which can be corrected until midnight.
-const TODAYS_KINDS: [&str; 7] = [
-    "pool_over_quota",
-    "pool_runs_out",
-    "source_last_warning",
-    "source_over_limit",
-    "source_runs_out",
-    "stack_over_quota",
-    "stack_runs_out",
-];
-
-/// The classes of items, most urgent first. A new kind of item needs no entry here: its severity and its deadline
-/// decide, unless one of the lists above names it.
+/// The classes of items, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Urgency {
     ClusterError,
@@ -51,17 +31,22 @@ enum Urgency {
 
 impl Urgency {
     fn of(item: &AttentionItem, now: Timestamp) -> Urgency {
-        let kind = item.kind.as_str();
         match item.severity {
             Severity::Error if item.topic == Topic::Cluster => Urgency::ClusterError,
             Severity::Error => Urgency::Error,
             Severity::Warn if deadline_ms(item, now) <= days_from(now, URGENT_DAYS) => Urgency::DueSoon,
-            Severity::Warn if BLOCKING_KINDS.contains(&kind) => Urgency::Blocking,
-            Severity::Warn if TODAYS_KINDS.contains(&kind) => Urgency::Today,
-            Severity::Warn => Urgency::Warning,
+            Severity::Warn => match impact(item) {
+                Impact::Blocking(_) => Urgency::Blocking,
+                Impact::Today => Urgency::Today,
+                Impact::Later => Urgency::Warning,
+            },
             _ => Urgency::Note,
         }
     }
+}
+
+fn impact(item: &AttentionItem) -> Impact {
+    Kind::of(item).map_or(Impact::Later, |kind| kind.impact)
 }
 
 fn deadline_ms(item: &AttentionItem, now: Timestamp) -> u64 {
@@ -74,8 +59,8 @@ fn days_from(now: Timestamp, days: u64) -> u64 {
 
 /// Sorts items, most urgent first. Equally urgent items keep their order, so those of one kind must come worst first.
 pub fn sort(items: &mut [AttentionItem], now: Timestamp) {
-    items.sort_by_key(|item| {
-        let blocking_rank = BLOCKING_KINDS.iter().position(|kind| *kind == item.kind).unwrap_or(BLOCKING_KINDS.len());
+    items.sort_by_cached_key(|item| {
+        let blocking_rank = if let Impact::Blocking(rank) = impact(item) { rank } else { u8::MAX };
         // If all else is equal, items about the cluster come last.
         (Urgency::of(item, now), deadline_ms(item, now), blocking_rank, item.topic == Topic::Cluster)
     });

@@ -10,7 +10,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::{group_link, trust_rule};
-use quartermaster_presentation::health::{Advice as _, item, quoted};
+use quartermaster_presentation::health::{Advice as _, item, kinds, quoted};
 use quartermaster_replica::Reply;
 
 use super::user_group;
@@ -213,7 +213,7 @@ pub(in crate::native) fn broad_rule_attention(call: &Call) -> impl Iterator<Item
     rules.map(|(user, rule)| {
         let text =
             format!("the jobs of strangers may be able to sign in as {user}, by the trust rule `{}`", rule.label());
-        item(Severity::Warn, Topic::Cluster, "broad_trust_rule", text)
+        item(Severity::Warn, Topic::Cluster, kinds::BROAD_TRUST_RULE, text)
             .next(
                 "replace it with a rule that identifies your project, or repeat `user trust` with --broad",
                 &format!("user show -- {}", quoted(user)),
@@ -226,6 +226,6 @@ pub(in crate::native) fn broad_rule_attention(call: &Call) -> impl Iterator<Item
 pub(in crate::native) fn attention(call: &Call) -> impl Iterator<Item = AttentionItem> {
     call.cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| {
         let text = format!("this node cannot use OpenID Connect provider {}", provider.settings.name);
-        item(Severity::Warn, Topic::Cluster, "provider_unavailable", text).next("find the cause", "oidc check")
+        item(Severity::Warn, Topic::Cluster, kinds::PROVIDER_UNAVAILABLE, text).next("find the cause", "oidc check")
     })
 }

@@ -4,14 +4,12 @@ use quartermaster_core::domain::account::token_use::expiring;
 use quartermaster_core::domain::account::user::{Right, Token};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::credentials::LOGIN_LABEL;
-use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_presentation::health::{Advice as _, item, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 
 use crate::auth::Caller;
 use crate::native::handlers::attention::Scope;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
-
-const KIND: &str = "token_expiring";
 
 /// Names the first of the tokens that the caller may list, and counts the others.
 pub(in crate::native) fn items(state: &State, caller: &Caller, scope: &Scope<'_>) -> Vec<AttentionItem> {
@@ -34,7 +32,7 @@ pub(in crate::native) fn items(state: &State, caller: &Caller, scope: &Scope<'_>
         let text =
             format!("{}API tokens in use that expire soon: {others}", if items.is_empty() { "" } else { "more " });
         let step = "a user with the `manage_users` permission can list them, and replace each with `token create`";
-        let summary = item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list");
+        let summary = item(Severity::Warn, Topic::Token, kinds::TOKEN_EXPIRING, text).next(step, "token list");
         items.push(match (scope.is_overview, items.is_empty()) {
             // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
             (true, true) => summary,
@@ -57,7 +55,7 @@ fn token_item(state: &State, token: &Token) -> AttentionItem {
     } else {
         (format!("create a new token and switch the clients to it, then run `token revoke {id}`"), create_like(token))
     };
-    item(Severity::Warn, Topic::Token, KIND, text)
+    item(Severity::Warn, Topic::Token, kinds::TOKEN_EXPIRING, text)
         .next(&step, &command)
         .about(&id.to_string())
         .due(token.expires.into())

@@ -7,10 +7,10 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
 
 use super::sheet::{Cell, text};
-use crate::native::handlers::attention::Scope;
+use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, COUNTER_SUBJECT_PREFIX, MissingData, MissingReason, Severity, Topic};
 use crate::native::views::pool::pool_name;
 
@@ -62,18 +62,16 @@ pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Ce
 
 /// Returns an item for each of the worst slaves, and one for the rest.
 pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let limit = scope.per_kind;
     let mut slaves = BTreeSet::new();
     let mut ranked = missing_data::recent(state);
     ranked.retain(|shortfall| scope.includes(shortfall.slave) && slaves.insert(shortfall.slave));
 
     let period = missing_data::recent_period(state);
     let statement = format!("statement --from {} --to {}", period.from, period.to);
-    let mut items: Vec<_> = ranked.iter().take(limit).map(|shortfall| advice(state, shortfall, &statement)).collect();
-    if let Some(worst_omitted) = ranked.get(limit) {
-        let rest = ranked.len() - limit;
-        let summary = item_for(worst_omitted, format!("more slaves that may lack data: {rest}"));
-        items.push(summary.next("see all of them", &statement).summarizes(rest));
+    let mut items = shortlist::of_one_kind(&ranked, scope.per_kind, |shortfall| advice(state, shortfall, &statement));
+    // The table cannot have the summary's command, which contains the period.
+    if let Some(summary) = items.pop_if(|item| item.summarizes.is_some()) {
+        items.push(summary.next("see all of them", &statement));
     }
     items
 }
@@ -88,7 +86,8 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
     };
     let text = format!("slave {} {verb} data for {}: {}", entry.slave, entry.days(), one_line(&cause));
 
-    let item = item_for(shortfall, text);
+    let severity = if shortfall.is_loss() { Severity::Warn } else { Severity::Info };
+    let item = item(severity, Topic::Slave, kinds::MISSING_DATA, text);
     let item = match entry.reason {
         MissingReason::Silent if !state.slaves.get(shortfall.slave).is_some_and(|slave| is_silent(state, slave)) => {
             item.next("start its agent, or forget the agent if its host is gone", "agent list")
@@ -118,10 +117,4 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
         }
     };
     item.about(&entry.slave)
-}
-
-/// Returns a warning for a loss, and a note if data only may be missing.
-fn item_for(shortfall: &Shortfall<'_>, text: String) -> AttentionItem {
-    let severity = if shortfall.is_loss() { Severity::Warn } else { Severity::Info };
-    item(severity, Topic::Slave, "missing_data", text)
 }

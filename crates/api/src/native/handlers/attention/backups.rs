@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::cluster::backup::Backups;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_presentation::health::{Advice as _, item};
+use quartermaster_presentation::health::{Advice as _, item, kinds};
 use quartermaster_types::duration;
 
 use super::Call;
@@ -18,11 +18,11 @@ pub(super) fn apply_schedule(items: &mut Vec<AttentionItem>, call: &Call, now: M
         return;
     }
 
-    items.retain(|item| item.kind != "backup_old");
+    items.retain(|item| !kinds::BACKUP_OLD.includes(item));
     if let Some(item) = no_backup_folder(call) {
-        items.retain(|item| item.kind != "no_backup");
+        items.retain(|item| !kinds::NO_BACKUP.includes(item));
         items.push(item);
-    } else if !items.iter().any(|item| item.kind == "backup_failed") {
+    } else if !items.iter().any(|item| kinds::BACKUP_FAILED.includes(item)) {
         items.extend(overdue(backups, now));
     }
 }
@@ -40,7 +40,7 @@ fn overdue(backups: &Backups, now: Moment) -> Option<AttentionItem> {
 
     let text = format!("no scheduled backup has succeeded for {}", duration::rough(now.seconds() - last.seconds()));
     let step = "check the logs of the nodes that have a backup_folder, and the disk of that folder";
-    Some(item(Severity::Warn, Topic::Cluster, "backup_old", text).next(step, ""))
+    Some(item(Severity::Warn, Topic::Cluster, kinds::BACKUP_OLD, text).next(step, ""))
 }
 
 /// Returns a warning if backups are scheduled but no node can make them. A node that is down or runs an older release
@@ -53,5 +53,5 @@ fn no_backup_folder(call: &Call) -> Option<AttentionItem> {
 
     let text = "backups are scheduled, but no node has a backup_folder";
     let step = "set backup_folder in the configuration of at least one node, and restart that node";
-    Some(item(Severity::Warn, Topic::Cluster, "no_backup_folder", text).next(step, ""))
+    Some(item(Severity::Warn, Topic::Cluster, kinds::NO_BACKUP_FOLDER, text).next(step, ""))
 }

@@ -15,7 +15,7 @@ use quartermaster_core::projection::license::expiry::ends_in_lockout;
 use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category, old_expiries};
 use quartermaster_presentation::convert;
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
-use quartermaster_presentation::health::{ACCEPT_EXPIRY, Advice as _, item, option, with_name};
+use quartermaster_presentation::health::{ACCEPT_EXPIRY, Advice as _, Kind, item, kinds, option, with_name};
 use quartermaster_presentation::issuing::own::Amount;
 use quartermaster_presentation::issuing::short_id;
 
@@ -74,7 +74,7 @@ fn shortened(
     worst.extend(others);
     let Some(worst_omitted) = worst.get(limit) else { return worst };
 
-    let rest = summary(category, worst_omitted, count - limit);
+    let rest = shortlist::summary(worst_omitted, count - limit);
     worst.truncate(limit);
     worst.push(if count == total {
         let kind = category.name();
@@ -160,7 +160,7 @@ fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> 
         _ => license_id.as_str(),
     };
     let (remedy, target) = remedy_of(message.category, name);
-    let attention = item(severity, topic, message.category.name(), &message.plain);
+    let attention = item(severity, topic, kind_of(message.category), &message.plain);
     let attention = attention.next(step, &command).about(name).offer(remedy, target);
 
     let license = message.license.and_then(|id| state.licensing.licenses.get(&id));
@@ -216,18 +216,28 @@ const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
     }
 }
 
-/// Summarizes `count` problems that are not listed, of which `worst` is the most severe.
-fn summary(category: Category, worst: &AttentionItem, count: usize) -> AttentionItem {
-    let plural = match category {
-        Category::LicenseExpired => "expired licenses",
-        Category::PoolViolatedSlaveCount => "pools with slaves in violation",
-        Category::StackOverQuota => "stacks over their quota",
-        Category::PoolOverQuota => "pools over their quota",
-        Category::PoolGateClosed => "pools with a closed gate",
-        Category::LimitExceeded => "exceeded limits",
-        Category::LicenseExpiring => "licenses that expire soon",
-        Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",
-        Category::OrphanSlave => "slaves without a pool",
-    };
-    shortlist::summary(worst, plural, count)
+/// Returns the kind that has the category's name.
+const fn kind_of(category: Category) -> &'static Kind {
+    match category {
+        Category::LicenseWindow => kinds::LICENSE_WINDOW,
+        Category::PoolOverQuota => kinds::POOL_OVER_QUOTA,
+        Category::StackOverQuota => kinds::STACK_OVER_QUOTA,
+        Category::OrphanSlave => kinds::ORPHAN_SLAVE,
+        Category::PoolWarningCount => kinds::POOL_WARNING_COUNT,
+        Category::PoolViolatedSlaveCount => kinds::POOL_VIOLATED_SLAVE_COUNT,
+        Category::LicenseExpiring => kinds::LICENSE_EXPIRING,
+        Category::LicenseExpired => kinds::LICENSE_EXPIRED,
+        Category::LimitExceeded => kinds::LIMIT_EXCEEDED,
+        Category::PoolGateClosed => kinds::POOL_GATE_CLOSED,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_category_has_a_kind_of_its_name() {
+        assert_eq!(Category::ALL.map(|category| kind_of(category).name), Category::ALL.map(Category::name));
+    }
 }

@@ -8,7 +8,7 @@ mod messages;
 mod outlook;
 mod overages;
 mod scope;
-mod shortlist;
+pub(in crate::native) mod shortlist;
 mod silence;
 mod unused_quota;
 
@@ -20,7 +20,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
-use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_presentation::health::{Advice as _, item, kinds, option};
 use quartermaster_system::zone::Zone;
 
 pub(in crate::native) use self::scope::Scope;
@@ -75,7 +75,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     items.extend(attention::items(state, has_leader, scope));
     items.extend(token_attention::items(state, call.caller(), scope));
     items.extend(notices(state).iter().take(scope.per_kind).map(|notice| {
-        item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
+        item(Severity::Info, Topic::License, kinds::LICENSE_NOTICE, notice.as_str())
+            .next("contact the license's issuer", "")
     }));
 
     // The producers that never summarize have not applied the filter yet.
@@ -108,7 +109,7 @@ fn no_license(state: &State) -> Option<AttentionItem> {
 
     // A cluster that only monitors other license servers needs no license.
     (!has_license && state.sources.is_empty()).then(|| {
-        item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
+        item(Severity::Warn, Topic::License, kinds::NO_LICENSE, "no valid license is installed")
             .next("record a vendor's license with license issue --from FILE, or trust an issuer's key and install its license", "license add FILE")
             .offer(Remedy::InstallLicense, "")
     })
@@ -116,47 +117,29 @@ fn no_license(state: &State) -> Option<AttentionItem> {
 
 /// Returns warnings for licenses whose key has been distrusted.
 fn untrusted_licenses(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let warning = |text: String| item(Severity::Warn, Topic::License, "license_untrusted", text);
-    let all = state.licensing.licenses.values();
-    let mut untrusted = all.filter(|license| {
+    let mut untrusted: Vec<_> = state.licensing.licenses.values().collect();
+    untrusted.retain(|license| {
         license.status(state, state.now) == LicenseStatus::Untrusted && scope.includes(&hex(&license.id))
     });
 
-    let mut items = Vec::new();
-    for license in untrusted.by_ref().take(scope.per_kind) {
+    shortlist::of_one_kind(&untrusted, scope.per_kind, |license| {
         let id = hex(&license.id);
         let text = format!("license {} grants nothing, because its key is no longer trusted", name_and_id(license));
         let step = "replace it with a license that is signed with a trusted key, or remove it";
-        items.push(warning(text).next(step, &format!("license show {id:.12}")).about(&id));
-    }
-
-    if let rest @ 1.. = untrusted.count() {
-        let summary = warning(format!("more licenses whose key is no longer trusted: {rest}"));
-        items.push(summary.next("list the licenses", "license list").summarizes(rest));
-    }
-    items
+        let warning = item(Severity::Warn, Topic::License, kinds::LICENSE_UNTRUSTED, text);
+        warning.next(step, &format!("license show {id:.12}")).about(&id)
+    })
 }
 
 /// Returns warnings for accounts that have reached a daily limit today.
 fn limited_accounts(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
-    let mut limited = fair_use::limited(state).filter(|(user, _)| scope.includes(user));
-    let mut items = Vec::new();
-    for (user, limit) in limited.by_ref().take(scope.per_kind) {
+    let limited: Vec<_> = fair_use::limited(state).filter(|(user, _)| scope.includes(user)).collect();
+    shortlist::of_one_kind(&limited, scope.per_kind, |(user, limit)| {
+        let text = format!("user {user} has reached the daily limit for {}", limit.what());
         let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
              fix the client and unlock the account";
-        let item = warning(format!("user {user} has reached the daily limit for {}", limit.what()));
-        items.push(
-            item.next(step, &format!("journal tail {}", option("--actor", user))).offer(Remedy::UnlockUser, user),
-        );
-    }
-
-    if let rest @ 1.. = limited.count() {
-        items.push(
-            warning(format!("more users who reached a daily limit: {rest}"))
-                .next("see the journal", "journal tail")
-                .summarizes(rest),
-        );
-    }
-    items
+        item(Severity::Warn, Topic::Cluster, kinds::ACCOUNT_LIMITED, text)
+            .next(step, &format!("journal tail {}", option("--actor", user)))
+            .offer(Remedy::UnlockUser, user)
+    })
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::status::forecast::{Basis, Item, by_kind};
-use quartermaster_core::projection::status::messages::{Category, URGENT_DAYS};
+use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_core::projection::usage::UsageHistory;
-use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_presentation::health::{Advice as _, item, kinds, option};
 use quartermaster_types::duration::DAY_MS;
 
 use super::{Scope, shortlist};
@@ -26,7 +26,7 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     for predictions in [&mut stacks, &mut pools, &mut violations] {
         predictions.sort_by_key(|prediction| !is_near(state, prediction));
     }
-    let violations = shortlist::of_one_kind(&violations, scope, to_item);
+    let violations = shortlist::of_one_kind(&violations, scope.per_kind, to_item);
 
     // The item about a pool's coming violation includes its warning count, so the separate item with that count is
     // removed. It stays if it is more severe, because slaves have brought warnings from another pool.
@@ -34,16 +34,15 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
         violations.iter().filter_map(|violation| Some((violation.name.as_deref()?, violation.severity))).collect();
     let is_superseded = |item: &AttentionItem| {
         let Some(severity) = item.name.as_deref().and_then(|name| named.get(name)) else { return false };
-        item.kind == Category::PoolWarningCount.name()
-            && (*severity == Severity::Warn || item.severity == Severity::Info)
+        kinds::POOL_WARNING_COUNT.includes(item) && (*severity == Severity::Warn || item.severity == Severity::Info)
     };
     items.retain(|item| !is_superseded(item));
 
     // The caller's sort keeps equally urgent items in order. Violations go to the front, because they are worse than a
     // day over quota.
     items.splice(0..0, violations);
-    items.extend(shortlist::of_one_kind(&stacks, scope, to_item));
-    items.extend(shortlist::of_one_kind(&pools, scope, to_item));
+    items.extend(shortlist::of_one_kind(&stacks, scope.per_kind, to_item));
+    items.extend(shortlist::of_one_kind(&pools, scope.per_kind, to_item));
 
     let mut seats: Vec<AttentionItem> =
         sharing::attention(state).chain(seats.iter().map(to_item)).chain(binding::attention(state)).collect();
@@ -76,19 +75,19 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
     let level = if is_near(state, prediction) { Severity::Warn } else { Severity::Info };
 
     match prediction.basis {
-        Basis::Stack(_) => new_item(level, Topic::Stack, "stack_runs_out")
+        Basis::Stack(_) => new_item(level, Topic::Stack, kinds::STACK_RUNS_OUT)
             .next("see which pool uses the most", "usage history --top")
             .offer(Remedy::InstallLicense, ""),
-        Basis::Pool(_) => new_item(level, Topic::Pool, "pool_runs_out")
+        Basis::Pool(_) => new_item(level, Topic::Pool, kinds::POOL_RUNS_OUT)
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name),
-        Basis::Warnings { .. } => new_item(level, Topic::Pool, "violation_ahead")
+        Basis::Warnings { .. } => new_item(level, Topic::Pool, kinds::VIOLATION_AHEAD)
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name)
             .due(prediction.at.into()),
         Basis::NoSeats { waiting, idle, .. } => {
             let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
-            let item = new_item(severity, Topic::Seats, "no_seat_free");
+            let item = new_item(severity, Topic::Seats, kinds::NO_SEAT_FREE);
             match idle {
                 Some(seats) => idle::with_advice(item, name, seats),
                 None => {
@@ -96,10 +95,10 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
                 }
             }
         }
-        Basis::Seats { .. } => new_item(Severity::Info, Topic::Seats, "seats_run_out")
+        Basis::Seats { .. } => new_item(Severity::Info, Topic::Seats, kinds::SEATS_RUN_OUT)
             .next("buy more seats soon", &sessions)
             .offer(Remedy::InstallLicense, "")
             .due(prediction.at.into()),
-        Basis::License(_) => new_item(Severity::Warn, Topic::License, Category::LicenseExpiring.name()),
+        Basis::License(_) => new_item(Severity::Warn, Topic::License, kinds::LICENSE_EXPIRING),
     }
 }

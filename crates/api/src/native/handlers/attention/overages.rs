@@ -7,9 +7,8 @@ use std::cmp::Reverse;
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::select::fullness;
-use quartermaster_core::projection::status::messages::Category;
 use quartermaster_core::projection::status::overage::{self, Overage};
-use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_presentation::health::{Advice as _, item, kinds, option};
 use quartermaster_types::quantity::used_of;
 
 use super::Scope;
@@ -19,7 +18,7 @@ use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 pub(super) fn of_stacks(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let past = overage::of_stacks(state).filter(|(stack, _)| stack.used.on(state.calendar.today) <= stack.quota_bytes);
     let to_item = |(id, overage): (&str, Overage)| {
-        item(Severity::Warn, Topic::Stack, Category::StackOverQuota.name(), text("stack", id, overage))
+        item(Severity::Warn, Topic::Stack, kinds::STACK_OVER_QUOTA, text("stack", id, overage))
             .next(
                 "see which pool used the most, or add a license",
                 &format!("usage history --top --day {}", overage.day),
@@ -37,7 +36,7 @@ pub(super) fn of_pools(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
         .filter(|(pool, _)| pool.used.on(state.calendar.today) <= pool::effective_quota(state, pool, &sized_sums));
     let to_item = |(name, overage): (&str, Overage)| {
         let command = format!("usage history --top {} --day {}", option("--pool", name), overage.day);
-        item(Severity::Warn, Topic::Pool, Category::PoolOverQuota.name(), text("pool", name, overage))
+        item(Severity::Warn, Topic::Pool, kinds::POOL_OVER_QUOTA, text("pool", name, overage))
             .next("check that day's top consumers, or raise the quota", &command)
             .about(name)
             .offer(Remedy::RaiseQuota, name)

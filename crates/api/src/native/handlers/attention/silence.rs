@@ -5,15 +5,13 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data;
 use quartermaster_core::projection::status::silence;
-use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_presentation::health::{Advice as _, item, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::quantity::counted;
 
 use super::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, Severity, Topic};
 
-/// The kind of the items about the site and about a pool. Only the latter have a name.
-pub(super) const ALL_SILENT: &str = "all_slaves_silent";
 /// How long a silent slave stays listed. After that it has probably been retired.
 const LISTED_MS: u64 = 3 * DAY_MS;
 /// How long a silent pool warns. After that it is a note.
@@ -25,16 +23,16 @@ pub(super) fn stopped_metering(state: &State, scope: &Scope<'_>) -> Vec<Attentio
     let age = |since: Moment| duration::rough(state.now.seconds() - since.seconds());
     if let Some(since) = silence::of_site(state) {
         let text = format!("no slave has reported usage for {}", age(since));
-        return vec![item(Severity::Warn, Topic::Slave, ALL_SILENT, text).next(step, "slave list")];
+        return vec![item(Severity::Warn, Topic::Slave, kinds::ALL_SLAVES_SILENT, text).next(step, "slave list")];
     }
 
     let mut pools = silence::of_pools(state);
     pools.retain(|(pool, _)| scope.includes(&pool.name));
-    shortlist::of_one_kind(&pools, scope, |&(Pool { name, .. }, since)| {
+    shortlist::of_one_kind(&pools, scope.per_kind, |&(Pool { name, .. }, since)| {
         let severity = if since.plus_ms(WARNED_MS) < state.now { Severity::Info } else { Severity::Warn };
         let text = format!("no slave of pool {name} has reported usage for {}", age(since));
         let command = format!("slave list {}", option("--pool", name));
-        item(severity, Topic::Pool, ALL_SILENT, text).next(step, &command).about(name)
+        item(severity, Topic::Pool, kinds::ALL_SLAVES_SILENT, text).next(step, &command).about(name)
     })
 }
 
@@ -53,6 +51,6 @@ pub(super) fn silent_slaves(state: &State, scope: &Scope<'_>) -> Option<Attentio
         }
     };
     let step = "check the agents; unreported usage is not counted";
-    let note = item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent");
+    let note = item(Severity::Info, Topic::Slave, kinds::SLAVE_SILENT, text).next(step, "slave list --state silent");
     Some(if name.is_empty() && !scope.is_overview { note.summarizes(silent.len()) } else { note.about(name) })
 }

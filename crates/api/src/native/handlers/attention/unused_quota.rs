@@ -5,7 +5,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::domain::usage::placement::{chosen_pool, pool_for_all};
 use quartermaster_core::projection::slave::needs_pool;
-use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
 use quartermaster_types::quantity::exact;
 
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
@@ -31,7 +31,7 @@ pub(super) fn unlisted_slaves(state: &State) -> Option<AttentionItem> {
         exact(other.quota_bytes)
     );
     let step = format!("remove `*` from the slaves of pool {}, and give it to a pool of stack {}", pool.name, other.id);
-    let warning = item(Severity::Warn, Topic::Pool, "unlisted_without_quota", text).about(&pool.name);
+    let warning = item(Severity::Warn, Topic::Pool, kinds::UNLISTED_WITHOUT_QUOTA, text).about(&pool.name);
     // The deadline ranks this before the exceeded quotas that it causes.
     Some(warning.next(&step, with_name("pool show", &pool.name, "").trim_end()).due(state.calendar.ends.into()))
 }

@@ -12,9 +12,9 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data::troubled_agents;
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{Advice as _, OLD_AGENTS, item};
+use quartermaster_presentation::health::{Advice as _, item, kinds};
 
-use crate::native::handlers::attention::Scope;
+use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
@@ -103,25 +103,17 @@ fn agent(state: &State, key: &AgentKey, agent: &Agent) -> schema::Agent {
 
 /// Returns an item for each of the worst problems, and one for the rest.
 pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let warning = |text: String| item(Severity::Warn, Topic::Agent, "agent_problem", text);
     let agents = troubled_agents(state).into_iter().filter(|(key, _)| scope.includes(&key.host));
-    let mut problems = agents.flat_map(|(key, agent)| {
+    let problems = agents.flat_map(|(key, agent)| {
         agent.current_problems(state).into_iter().map(move |(_, problem)| (&key.host, problem))
     });
 
-    let mut items = Vec::new();
-    for (host, problem) in problems.by_ref().take(scope.per_kind) {
-        let item = warning(format!("the agent on {host} has a problem: {}", one_line(problem)));
-        items.push(
-            item.next("check the agent on that host, or forget it if the host is gone", "agent list").about(host),
-        );
-    }
-    if let rest @ 1.. = problems.count() {
-        items.push(
-            warning(format!("more problems of agents: {rest}")).next("see all agents", "agent list").summarizes(rest),
-        );
-    }
-    items
+    shortlist::of_one_kind(&Vec::from_iter(problems), scope.per_kind, |(host, problem)| {
+        let text = format!("the agent on {host} has a problem: {}", one_line(problem));
+        item(Severity::Warn, Topic::Agent, kinds::AGENT_PROBLEM, text)
+            .next("check the agent on that host, or forget it if the host is gone", "agent list")
+            .about(host)
+    })
 }
 
 /// Returns a note for `status` if an agent of version 0.4 reports for a team. Such an agent does not check in, so it is
@@ -135,5 +127,5 @@ pub(in crate::native) fn outdated(state: &State) -> Option<AttentionItem> {
     let slave = active.take(MAX_EXAMINED).find(|slave| is_outdated(slave))?;
 
     let text = format!("{OLD_AGENTS_WARNING}; one of them reports for slave {}", slave.id);
-    Some(item(Severity::Info, Topic::Slave, OLD_AGENTS, text).next("upgrade those agents", "").about(&slave.id))
+    Some(item(Severity::Info, Topic::Slave, kinds::OLD_AGENTS, text).next("upgrade those agents", "").about(&slave.id))
 }

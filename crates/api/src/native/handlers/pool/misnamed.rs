@@ -13,9 +13,9 @@ use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
 use quartermaster_core::projection::slave::host_name::other_pool;
-use quartermaster_presentation::health::{Advice as _, item, option, with_name};
+use quartermaster_presentation::health::{Advice as _, item, kinds, option, with_name};
 
-use crate::native::handlers::attention::Scope;
+use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Maximum time since a slave's last report. After that, it has probably been retired.
@@ -29,47 +29,42 @@ pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<Atte
         return Vec::new();
     }
 
-    let warning = |text: String| item(Severity::Warn, Topic::Pool, "pool_entry_unmatched", text);
-    let mut items = Vec::new();
-    let mut listed = BTreeSet::new();
-    let mut omitted = 0;
+    // The repetitions of a pool go last, so that an overview leaves them to the summary.
+    let mut unmatched = Vec::new();
+    let mut repeated = Vec::new();
+    let mut pools = BTreeSet::new();
     let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
     for slave in active.take(MAX_EXAMINED) {
         let Some((pool, name)) = intended_pool(state, slave) else { continue };
-        if !scope.includes(&pool.name) && !scope.includes(&slave.id) {
-            continue;
+        if scope.includes(&pool.name) || scope.includes(&slave.id) {
+            let is_repeated = scope.is_overview && !pools.insert(pool.uid);
+            if is_repeated { &mut repeated } else { &mut unmatched }.push((slave, pool, name));
         }
-        if items.len() == scope.per_kind || (scope.is_overview && !listed.insert(pool.uid)) {
-            omitted += 1;
-            continue;
-        }
+    }
+    let limit = scope.per_kind.min(unmatched.len());
+    unmatched.append(&mut repeated);
 
-        let Some(entry) = pool.members.named.iter().find(|entry| pattern::matches(entry, &name)) else { continue };
+    shortlist::of_one_kind(&unmatched, limit, |(slave, pool, name)| {
+        let entry = pool.members.named.iter().find(|entry| pattern::matches(entry, name));
         let matched_part = if name == slave.label.as_str() { "the label" } else { "another spelling" };
         let text = format!(
             "pool {} lists {}, which matches only {matched_part} of slave {}",
             pool.name,
-            pattern::written(entry),
+            pattern::written(entry.map_or(name, |entry| entry.as_str())),
             slave.id
         );
         let step = "move the slave into the pool; pools match a slave's exact id, and never its label";
-        let command = with_name("slave move", &slave.id, &option("--to", &pool.name));
-        items.push(warning(text).next(step, &command).about(&pool.name).offer(Remedy::MoveSlave, &slave.id));
-    }
-
-    if omitted > 0 {
-        let text = format!("more slaves that a pool lists only by label or in another spelling: {omitted}");
-        items.push(warning(text).next("compare the slaves' ids with the pools", "slave list").summarizes(omitted));
-    }
-    items
+        item(Severity::Warn, Topic::Pool, kinds::POOL_ENTRY_UNMATCHED, text)
+            .next(step, &with_name("slave move", &slave.id, &option("--to", &pool.name)))
+            .about(&pool.name)
+            .offer(Remedy::MoveSlave, &slave.id)
+    })
 }
 
 /// Returns an item for each of the first hosts that a pool names but that report under another id, and one for
 /// the rest.
 pub(in crate::native) fn host_attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let warning = |text: String| item(Severity::Warn, Topic::Slave, "host_name_mismatch", text);
-    let mut items = Vec::new();
-    let mut omitted = 0;
+    let mut mismatched = Vec::new();
     for stored in notice::all(state)
         .filter(|stored| stored.notice.kind == NoticeKind::HostName && scope.includes(&stored.notice.key.slave))
     {
@@ -80,11 +75,10 @@ pub(in crate::native) fn host_attention(state: &State, scope: &Scope<'_>) -> Vec
         if state.slaves.get(slave).is_some_and(|slave| slave.label == *host && intended_pool(state, slave).is_some()) {
             continue;
         }
-        if items.len() == scope.per_kind {
-            omitted += 1;
-            continue;
-        }
+        mismatched.push((slave, host, pool));
+    }
 
+    shortlist::of_one_kind(&mismatched, scope.per_kind, |(slave, host, pool)| {
         let text = format!(
             "pool {} matches the host {host}, but gets none of its usage: it reports as slave {slave}",
             pool.name
@@ -93,14 +87,9 @@ pub(in crate::native) fn host_attention(state: &State, scope: &Scope<'_>) -> Vec
             "set `slave` to {host} in the agent's configuration on that host, check that its user may report for that \
              name, and restart the agent"
         );
-        items.push(warning(text).next(&step, "").about(if scope.is_overview { "" } else { slave.as_str() }));
-    }
-
-    if omitted > 0 {
-        let text = format!("more hosts that report under an id in another pool: {omitted}");
-        items.push(warning(text).next("correct the others to see them", "").summarizes(omitted));
-    }
-    items
+        let warning = item(Severity::Warn, Topic::Slave, kinds::HOST_NAME_MISMATCH, text);
+        warning.next(&step, "").about(if scope.is_overview { "" } else { slave.as_str() })
+    })
 }
 
 /// If no pool lists a slave, returns the pool that lists its label, or the label in lower case and without a domain. Also

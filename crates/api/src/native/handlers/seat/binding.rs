@@ -14,7 +14,7 @@ use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holde
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seat::{Obstacle, idle_seats};
-use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;
 
@@ -126,7 +126,7 @@ fn paused(state: &State) -> impl Iterator<Item = AttentionItem> {
         };
 
         let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {problem}");
-        let warning = item(Severity::Warn, Topic::Seats, "seats_paused", text);
+        let warning = item(Severity::Warn, Topic::Seats, kinds::SEATS_PAUSED, text);
         Some(warning.next(step, &with_name("source show", source, "")).about(name))
     })
 }
@@ -148,7 +148,7 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
             return None;
         }
 
-        let warning = |text: String| item(Severity::Warn, Topic::Seats, "no_seat_free", text).about(name);
+        let warning = |text: String| item(Severity::Warn, Topic::Seats, kinds::NO_SEAT_FREE, text).about(name);
         let free = match idle_seats(state, seat_type) {
             None => String::new(),
             Some(idle) if idle.obstacle == Obstacle::Shortage => {
@@ -204,7 +204,7 @@ fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
             "seat type {name} may count {count} twice: the server does not list the hosts of jobs such as {client:?}"
         );
         let step = "compare the server's hosts with the jobs' client names";
-        item(Severity::Warn, Topic::Seats, "seats_unmatched", text)
+        item(Severity::Warn, Topic::Seats, kinds::SEATS_UNMATCHED, text)
             .next(step, &with_name("source holders", name, ""))
             .about(name)
     })
@@ -230,7 +230,7 @@ fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
         );
         let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
         let warning =
-            item(Severity::Warn, Topic::Seats, "seat_request_too_large", text).offer(Remedy::EditBinding, name);
+            item(Severity::Warn, Topic::Seats, kinds::SEAT_REQUEST_TOO_LARGE, text).offer(Remedy::EditBinding, name);
         Some(warning.next(step, &with_name("source holders", name, "")).about(name))
     })
 }
@@ -249,7 +249,7 @@ fn blocked(state: &State) -> impl Iterator<Item = AttentionItem> {
             schema::amount_text(free, "seats"),
             entry.need.least,
         );
-        let warning = item(Severity::Warn, Topic::Seats, "seat_queue_blocked", text).about(name);
+        let warning = item(Severity::Warn, Topic::Seats, kinds::SEAT_QUEUE_BLOCKED, text).about(name);
         let holders = with_name("source holders", name, "");
         if !queue::blocks_next_job(state, entry) {
             return Some(warning.next("ask the holders to return seats", &holders));

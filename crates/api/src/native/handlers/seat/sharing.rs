@@ -13,7 +13,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::queue::{self, Backlog};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
 use quartermaster_types::quantity::counted;
 
 use super::{one, principal, requested_type};
@@ -99,7 +99,7 @@ pub(in crate::native) fn attention(state: &State) -> impl Iterator<Item = Attent
         let Backlog { user, jobs, blocked_users } = queue::blocking_backlog(&state.seats, name)?;
         let others = counted(blocked_users, "other user");
         let text = format!("{user} has {jobs} jobs waiting for seat type {name}, ahead of {others}");
-        let warning = item(Severity::Warn, Topic::Seats, "seat_backlog", text).about(name);
+        let warning = item(Severity::Warn, Topic::Seats, kinds::SEAT_BACKLOG, text).about(name);
         Some(warning.next("let the users take turns", &with_name("seat rules", name, "--order fair")))
     })
 }

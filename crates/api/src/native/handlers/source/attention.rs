@@ -8,10 +8,10 @@ use quartermaster_core::projection::source::sharing::{SharedUsage, Sharing, all_
 use quartermaster_core::projection::source::{
     NEARLY_FULL, current, expiries, fell_from, is_due, is_silent, is_unlicensed, one_line,
 };
-use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_presentation::health::{Advice as _, Kind, item, kinds, with_name};
 use quartermaster_types::duration::rough;
 
-use crate::native::handlers::attention::Scope;
+use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, usage_text};
 use crate::native::views;
 
@@ -22,17 +22,8 @@ const UNREAD_MS: u64 = 3 * 60_000;
 /// unread sources are not listed then.
 pub(in crate::native) fn items(state: &State, has_leader: bool, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let mut all = all_items(state, has_leader);
-    all.retain(|ranked| scope.includes_item(&ranked.item));
-    all.sort_by(|one, other| (&one.item.kind, one.rank).cmp(&(&other.item.kind, other.rank)));
-
-    let mut items = Vec::new();
-    for same_kind in all.chunk_by(|one, other| one.item.kind == other.item.kind) {
-        items.extend(same_kind.iter().take(scope.per_kind).map(|ranked| ranked.item.clone()));
-        if let Some(worst_omitted) = same_kind.get(scope.per_kind) {
-            items.push(summary(&worst_omitted.item, same_kind.len() - scope.per_kind));
-        }
-    }
-    items
+    all.sort_by_key(|ranked| ranked.rank);
+    shortlist::of_each_kind(all.into_iter().map(|ranked| ranked.item).collect(), scope)
 }
 
 /// An item with its position among the items of its kind.
@@ -62,13 +53,7 @@ fn all_items(state: &State, has_leader: bool) -> Vec<RankedItem> {
     all
 }
 
-/// Summarizes `count` items that are not listed. The summary has the severity and due time of the worst of them.
-fn summary(worst: &AttentionItem, count: usize) -> AttentionItem {
-    let summary = item(worst.severity, Topic::Source, &worst.kind, format!("{count} more items like this"));
-    AttentionItem { due_at: worst.due_at, ..summary.next("see all sources", "source list").summarizes(count) }
-}
-
-fn source_item(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
+fn source_item(name: &str, severity: Severity, kind: &Kind, text: &str, step: &str) -> AttentionItem {
     let command = with_name("source show", name, "");
     item(severity, Topic::Source, kind, format!("source {name}: {}", one_line(text))).next(step, &command).about(name)
 }
@@ -80,9 +65,17 @@ fn span(from: Moment, to: Moment) -> String {
 fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> RankedItem {
     let span = span(now, license.expires);
     let (severity, kind, text) = if license.expires <= now {
-        (Severity::Error, "source_license_expired", format!("license {label} expired {span} ago ({})", license.expires))
+        (
+            Severity::Error,
+            kinds::SOURCE_LICENSE_EXPIRED,
+            format!("license {label} expired {span} ago ({})", license.expires),
+        )
     } else {
-        (Severity::Warn, "source_license_expiring", format!("license {label} expires in {span} ({})", license.expires))
+        (
+            Severity::Warn,
+            kinds::SOURCE_LICENSE_EXPIRING,
+            format!("license {label} expires in {span} ({})", license.expires),
+        )
     };
     let item = source_item(name, severity, kind, &text, "install a renewal on that server");
     let item = if license.expires > now { item.due(license.expires.into()) } else { item };
@@ -98,7 +91,8 @@ fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<RankedItem> {
             return Vec::new();
         }
         let text = "the server has no valid license";
-        let item = source_item(name, Severity::Error, "source_unlicensed", text, "install a license on that server");
+        let item =
+            source_item(name, Severity::Error, kinds::SOURCE_UNLICENSED, text, "install a license on that server");
         return vec![RankedItem { rank: 0, item }];
     }
 
@@ -107,14 +101,14 @@ fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<RankedItem> {
         let cause = cause.map(|warnings| format!(": {}", warnings_text(warnings))).unwrap_or_default();
         let text = format!("the server is in violation of its license{cause}");
         let item =
-            source_item(name, Severity::Error, "source_violation", &text, "ask the vendor to reset the warnings");
+            source_item(name, Severity::Error, kinds::SOURCE_VIOLATION, &text, "ask the vendor to reset the warnings");
         return vec![RankedItem { rank: 0, item }];
     }
 
     let warned = verdict.warnings.iter().filter(|warnings| warnings.count > 0);
     let mut items: Vec<RankedItem> = warned.map(|warnings| of_warnings(name, warnings)).collect();
     if let Some(message) = verdict.messages.iter().find(|message| message.needs_attention) {
-        let item = source_item(name, Severity::Warn, "source_message", &message.text, "see the source's messages");
+        let item = source_item(name, Severity::Warn, kinds::SOURCE_MESSAGE, &message.text, "see the source's messages");
         items.push(RankedItem { rank: 0, item });
     }
     items
@@ -126,9 +120,9 @@ fn of_warnings(name: &str, warnings: &Warnings) -> RankedItem {
     let remaining = warnings.limit.map_or(u64::MAX, |limit| limit.saturating_sub(warnings.count));
     let item = if remaining <= 1 {
         let text = format!("{}; one more will cause a violation", warnings_text(warnings));
-        source_item(name, Severity::Warn, "source_last_warning", &text, step)
+        source_item(name, Severity::Warn, kinds::SOURCE_LAST_WARNING, &text, step)
     } else {
-        source_item(name, Severity::Info, "source_warnings", &warnings_text(warnings), step)
+        source_item(name, Severity::Info, kinds::SOURCE_WARNINGS, &warnings_text(warnings), step)
     };
     RankedItem { rank: remaining, item }
 }
@@ -166,11 +160,11 @@ fn of_shared(shared: &SharedUsage<'_>) -> Option<RankedItem> {
 fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<RankedItem> {
     let percent = u128::from(usage.used) * 100 / u128::from(usage.limit.max(1));
     let (severity, kind) = match percent {
-        _ if usage.used > usage.limit => (Severity::Warn, "source_over_limit"),
+        _ if usage.used > usage.limit => (Severity::Warn, kinds::SOURCE_OVER_LIMIT),
         // A daily counter keeps growing, so it is about to run out. Other meters, such as a number of nodes, can stay
         // at their limit without harm.
-        NEARLY_FULL.. if usage.daily => (Severity::Warn, "source_runs_out"),
-        NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
+        NEARLY_FULL.. if usage.daily => (Severity::Warn, kinds::SOURCE_RUNS_OUT),
+        NEARLY_FULL.. => (Severity::Info, kinds::SOURCE_NEAR_LIMIT),
         _ => return None,
     };
 
@@ -187,13 +181,13 @@ fn fallen(name: &str, source: &Source, now: Moment) -> Option<AttentionItem> {
     let (meter, peak) = meters.find_map(|meter| Some((meter, fell_from(source, meter, now)?)))?;
     let text = format!("{} fell from {} before the end of its day", meter.name, amount_text(peak, &meter.unit));
     let step = "check the source's `zone` in the agent's settings";
-    Some(source_item(name, Severity::Info, "source_counter_fell", &text, step))
+    Some(source_item(name, Severity::Info, kinds::SOURCE_COUNTER_FELL, &text, step))
 }
 
 fn unread(name: &str, source: &Source, now: Moment) -> Option<RankedItem> {
     let item = if is_silent(source, now) {
         let text = format!("no agent has sent a reading for {}", span(source.tried, now));
-        source_item(name, Severity::Warn, "source_silent", &text, "start its agent, or remove the source")
+        source_item(name, Severity::Warn, kinds::SOURCE_SILENT, &text, "start its agent, or remove the source")
     } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
         let text = match SourceProblem::from(source.problem.as_str()) {
             SourceProblem::NotManager => "the server is a license peer, not the license manager".to_owned(),
@@ -201,7 +195,7 @@ fn unread(name: &str, source: &Source, now: Moment) -> Option<RankedItem> {
             SourceProblem::Unlicensed => "the server has no valid license".to_owned(),
             _ => format!("the agent cannot read it ({})", source.problem.replace('_', " ")),
         };
-        source_item(name, Severity::Warn, "source_failing", &text, "run `source check` on the agent's machine")
+        source_item(name, Severity::Warn, kinds::SOURCE_FAILING, &text, "run `source check` on the agent's machine")
     } else {
         return None;
     };

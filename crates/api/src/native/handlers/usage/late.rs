@@ -14,7 +14,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, result_of};
 use quartermaster_core::domain::usage::report::CountedReport;
-use quartermaster_presentation::health::{Advice as _, item};
+use quartermaster_presentation::health::{Advice as _, item, kinds};
 use quartermaster_replica::{Consistency, Reply};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::human;
@@ -106,14 +106,14 @@ pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
         let bytes = human(total_bytes(&counted));
         let text = format!("late usage of {bytes} has changed days that were final: {days}");
         let step = "correct any bill that you have already sent for these days";
-        items.push(item(Severity::Info, Topic::Stack, "late_usage", text).next(step, &command));
+        items.push(item(Severity::Info, Topic::Stack, kinds::LATE_USAGE, text).next(step, &command));
     }
 
     let refused = late_usage::refused(state, Day(0), today).map(|late| (late.day, late.at));
     if let Some((days, command)) = recent_days(state, refused) {
         let text = format!("late usage was refused, and may be missing from {days}");
         let step = "see the statement for the slaves and the reasons, and fix the cause or adjust the usage";
-        items.push(item(Severity::Warn, Topic::Stack, "late_usage_refused", text).next(step, &command));
+        items.push(item(Severity::Warn, Topic::Stack, kinds::LATE_USAGE_REFUSED, text).next(step, &command));
     }
     items
 }
