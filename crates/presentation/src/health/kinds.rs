@@ -141,16 +141,20 @@ kinds! {
         SEAT_QUEUE_BLOCKED = Kind::new("seat_queue_blocked", WARNING,
             "Free seats stay idle behind a large job, until holders outside the queue return theirs")
             .impact(Blocking(2))
+            .rest("more seat types with a blocked queue: #")
             .listed_by("list the seat types", "seat list");
         SEAT_REQUEST_TOO_LARGE = Kind::new("seat_request_too_large", WARNING,
             "A job waits for more seats than it can ever get")
             .impact(Blocking(3))
+            .rest("more seat types with a job that cannot fit: #")
             .listed_by("list the seat types", "seat list");
         SEAT_BACKLOG = Kind::new("seat_backlog", WARNING, "One user's waiting jobs hold up those of others")
             .impact(Blocking(4))
+            .rest("more seat types in which one user holds up others: #")
             .listed_by("list the seat types", "seat list");
         SEATS_UNMATCHED = Kind::new("seats_unmatched", WARNING,
             "The server does not list the hosts of some jobs, so their seats may count twice")
+            .rest("more seat types that may count seats twice: #")
             .listed_by("list the seat types", "seat list");
     }
 
