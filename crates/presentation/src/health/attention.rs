@@ -105,15 +105,16 @@ pub fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<St
 /// Like [`problems`], but returns full items and includes those that are not urgent yet.
 pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     let mut items = errors(cluster, time);
-    for member in &cluster.members {
-        items.extend(disk::items(member, cluster.time).chain(certificates::ending(member, cluster.time)));
-    }
-    items.extend(cluster.members.iter().filter_map(certificates::unusable));
-    items.extend(cluster.members.iter().filter_map(|member| certificates::distrusted(cluster, member)));
+    let members = &cluster.members;
+    items.extend(of_each(members, |member| {
+        disk::items(member, cluster.time).chain(certificates::ending(member, cluster.time))
+    }));
+    items.extend(of_each(members, certificates::unusable));
+    items.extend(of_each(members, |member| certificates::distrusted(cluster, member)));
     items.extend(certificates::different_cas(cluster));
 
-    items.extend(cluster.members.iter().filter_map(lookups));
-    items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
+    items.extend(of_each(members, lookups));
+    items.extend(of_each(members, |member| member.overloaded.then(|| overload(member))));
     items.extend(broken_links(cluster));
     items.extend(two_voters(cluster));
     items.extend(shared_machine(cluster));
@@ -127,6 +128,14 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     items
 }
 
+/// Returns the items of each member, with its name.
+fn of_each<'a, I: IntoIterator<Item = AttentionItem>>(
+    members: &'a [Member],
+    items_of: impl Fn(&'a Member) -> I,
+) -> impl Iterator<Item = AttentionItem> {
+    members.iter().flat_map(move |member| items_of(member).into_iter().map(|item| item.about(&member.name)))
+}
+
 pub(super) fn warning(kind: &Kind, text: impl Into<String>) -> AttentionItem {
     item(Severity::Warn, Topic::Cluster, kind, text)
 }
@@ -135,13 +144,13 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     const START: &str =
         "start the node or repair its network, and check its log and clock; replace it only if its disk is lost";
     let mut items = Vec::new();
-    let mut add = |kind, text: String, step| {
-        items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster members"));
+    let mut add = |kind, node: &str, text: String, step| {
+        items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster members").about(node));
     };
 
     if cluster.removed {
         let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);
-        add(kinds::NODE_REMOVED, text, "remove it from the clients' address lists");
+        add(kinds::NODE_REMOVED, &node_name(cluster, cluster.node), text, "remove it from the clients' address lists");
         // Its former peers no longer respond to it, so it would report all of them as down.
         return items;
     }
@@ -149,29 +158,30 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     if let Some(ms) = cluster.quorum_lost_ms {
         let text =
             format!("no majority has confirmed a leader for {} s: the cluster does not accept writes", ms / 1_000);
-        add(kinds::NO_MAJORITY, text, step_without_majority(cluster));
+        add(kinds::NO_MAJORITY, "", text, step_without_majority(cluster));
     } else if cluster.leader.is_none() {
         let text = "no leader is known: the cluster has no quorum, or an election is in progress".to_owned();
-        add(kinds::NO_MAJORITY, text, step_without_majority(cluster));
+        add(kinds::NO_MAJORITY, "", text, step_without_majority(cluster));
     }
     if let Some(text) = time_problem(cluster) {
-        add(kinds::TIME_NOT_SET, text, "check the nodes' clocks first");
+        add(kinds::TIME_NOT_SET, "", text, "check the nodes' clocks first");
     }
     for conflict in conflicts(cluster) {
-        add(conflict.kind, conflict.text, conflict.step);
+        add(conflict.kind, &conflict.node, conflict.text, conflict.step);
     }
 
     let applied = furthest(cluster);
     for member in cluster.members.iter().filter(|member| !is_rejected(cluster, member)) {
         let name = &member.name;
         if let Some(since) = member.down_since {
-            add(kinds::NODE_DOWN, format!("node {name} has been down since {}", time(since)), START);
+            add(kinds::NODE_DOWN, name, format!("node {name} has been down since {}", time(since)), START);
             continue;
         }
         if !member.damaged_files.is_empty() {
             let text = format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
             add(
                 kinds::NODE_DAMAGED,
+                name,
                 text,
                 "replace the node, starting from an empty disk, with `cluster prepare --replace`",
             );
@@ -184,14 +194,14 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
         let only_lacks_quorum =
             member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
         if !only_lacks_quorum && let Some(text) = why_not_working(member) {
-            add(kinds::NODE_NOT_WORKING, text, step_for_member(member));
+            add(kinds::NODE_NOT_WORKING, name, text, step_for_member(member));
         }
 
         match member.applied_seq.map(|seq| applied - seq) {
-            None => add(kinds::NODE_DOWN, format!("node {name} is not responding"), START),
+            None => add(kinds::NODE_DOWN, name, format!("node {name} is not responding"), START),
             Some(lag) if lag > MAX_LAG => {
                 let step = "wait for it to catch up; if it does not, check its disk and its network";
-                add(kinds::NODE_BEHIND, format!("node {name} is behind by {lag} records"), step);
+                add(kinds::NODE_BEHIND, name, format!("node {name} is behind by {lag} records"), step);
             }
             Some(_) => {}
         }
@@ -223,6 +233,7 @@ fn step_for_member(member: &Member) -> &'static str {
 /// A node whose data conflicts with that of the responding node.
 struct Conflict {
     kind: &'static Kind,
+    node: String,
     text: String,
     step: &'static str,
 }
@@ -239,13 +250,13 @@ fn conflicts(cluster: &Cluster) -> Vec<Conflict> {
         let name = node_name(cluster, rejected.id);
         let step = if member.is_some_and(|member| member.state_differs) { CHOOSE } else { RESTORE };
         let text = format!("node {name} is rejected: {}", rejected.reason);
-        conflicts.push(Conflict { kind: kinds::NODE_REJECTED, text, step });
+        conflicts.push(Conflict { kind: kinds::NODE_REJECTED, node: name, text, step });
     }
 
     for member in &cluster.members {
         if member.state_differs && !is_rejected(cluster, member) {
             let text = format!("the state of node {} differs from this node's", member.name);
-            conflicts.push(Conflict { kind: kinds::STATE_DIFFERS, text, step: CHOOSE });
+            conflicts.push(Conflict { kind: kinds::STATE_DIFFERS, node: member.name.clone(), text, step: CHOOSE });
         }
     }
     conflicts
@@ -319,6 +330,7 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
     )
 }
 
+/// Returns the warning about backups. It has no name, because the nodes take turns, and the fault stays the same.
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     if let Some((backup, failure)) = failed_backup(cluster) {
         let item = warning(kinds::BACKUP_FAILED, format!("the last backup {failure}"));

@@ -184,7 +184,7 @@ pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_types::api::{SnapshotTransfer, Timestamp};
+    use quartermaster_types::api::{AttentionItem, SnapshotTransfer, Timestamp};
 
     use super::*;
 
@@ -312,6 +312,24 @@ mod tests {
         assert!(
             found.ends_with("in progress; node n2 is behind by 49999 records; node n3 is not responding"),
             "{found}"
+        );
+    }
+
+    #[test]
+    fn only_the_items_about_one_node_have_its_name() {
+        let members = vec![
+            Member { overloaded: true, skips_merges: true, unreachable_peers: vec![2], ..member(1) },
+            Member { certificates_error: Some("empty".into()), damaged_files: vec!["7.sst".into()], ..member(2) },
+            Member { applied_seq: None, ..member(3) },
+            Member { state_differs: true, busy: true, ..member(4) },
+        ];
+        let items = attention(&Cluster { members, ..Cluster::default() }, |time| time.to_string());
+
+        let selector = |item: &AttentionItem| format!("{}:{}", item.kind, item.name.as_deref().unwrap_or_default());
+        assert_eq!(
+            items.iter().map(selector).collect::<Vec<_>>().join(" "),
+            "no_majority: state_differs:n4 node_damaged:n2 node_down:n3 node_not_working:n4 merges_skipped:n1 \
+             certificates_unusable:n2 node_overloaded:n1 broken_link:"
         );
     }
 

@@ -35,8 +35,8 @@ pub struct AttentionItem {
     pub command: Option<String>,
     /// The kind of object that is affected.
     pub topic: Topic,
-    /// The affected object: the name of a pool, stack, seat type or source, the id of a license or token, or the GUID
-    /// of a slave. Null if the problem does not concern a single object.
+    /// The affected object: the name of a pool, stack, seat type, source or node, the id of a license or token, or the
+    /// GUID of a slave. Null if the problem does not concern a single object.
     pub name: Option<String>,
     /// The action that a user interface should offer. Absent if the node is older than 0.6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
