@@ -254,6 +254,32 @@ async fn a_team_that_stops_reporting_is_named() {
 }
 
 #[tokio::test]
+async fn a_dead_team_stays_named_while_the_whole_office_rests() {
+    let estate = Estate::new();
+    estate.pool("office", 100, "desk").await;
+    estate.pool("web", 100, "pod").await;
+    // The team's last report is on day 8, and the office rests on days 5 and 6 of each week.
+    for day in 0..12 {
+        estate.run_until(day * DAY);
+        if day % 7 < 5 {
+            estate.report("desk", 1).await;
+        }
+        if day <= 8 {
+            estate.report("pod", 1).await;
+        }
+    }
+
+    let silent = async || items_of(&estate, "all_slaves_silent", &["topic", "name"]).await;
+    assert_eq!(silent().await, ["pool web"]);
+    estate.run_until(14 * DAY - HOUR);
+    assert_eq!(silent().await, ["slave null", "pool web"]);
+    assert!(items_of(&estate, "all_slaves_silent", &["next_step"]).await[0].ends_with("--silent-after 3d`"));
+
+    estate.ask(200, "PATCH settings", json!({"silent_after_ms": 3 * DAY})).await;
+    assert_eq!(silent().await, ["pool web"]);
+}
+
+#[tokio::test]
 async fn a_retired_host_among_others_is_no_silent_team() {
     let estate = Estate::new();
     estate.pool("web", 100, "web-*").await;

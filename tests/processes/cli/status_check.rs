@@ -84,6 +84,20 @@ fn ignored_items_are_counted_and_hide_no_others() {
 }
 
 #[test]
+fn a_silent_pool_offers_the_option_that_ignores_it_alone() {
+    let item = |name| json!({"severity": "WARN", "topic": "pool", "kind": "all_slaves_silent", "name": name, "text": "silent", "next_step": "look"});
+    let items = json!({"items": [item(Value::Null), item(json!("web")), item(json!("night shift"))]});
+
+    let result = check_mock(Reaction::respond(200, items.to_string()), "-o json").exits(1).json();
+    let steps: Vec<&Value> = result["attention"].as_array().unwrap().iter().map(|item| &item["next_step"]).collect();
+    let advice = |selector| format!("look; if the team pauses, add `--ignore {selector}` to this check");
+    assert_eq!(
+        json!(steps),
+        json!(["look", advice("all_slaves_silent:web"), advice("'all_slaves_silent:night shift'")])
+    );
+}
+
+#[test]
 fn an_unknown_kind_is_named_below_an_unchanged_summary() {
     let item = json!({"severity": "WARN", "topic": "pool", "kind": "new", "text": "a", "next_step": ""});
     let check = |version: &str, options: &str| {

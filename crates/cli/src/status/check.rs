@@ -13,7 +13,7 @@ use quartermaster_client::types::{
 };
 use quartermaster_client::{Client, Request};
 use quartermaster_core::projection::status::silence::MIN_SILENCE_MS;
-use quartermaster_presentation::health::{self, Kind, has_leader, kinds};
+use quartermaster_presentation::health::{self, Kind, has_leader, kinds, quoted};
 use quartermaster_types::quantity::counted;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -130,10 +130,10 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
 
     let mut items = answer.items;
     items.retain(|item| lists_all || !is_note(item));
-    for item in items.iter_mut().filter(|item| kinds::LICENSE_EXPIRING.includes(item) && !item.can_accept) {
-        // Until its upgrade is finalized, a cluster cannot record that the drop is intended.
-        if let Some(id) = item.name.as_deref().and_then(|id| id.get(..MIN_ID_CHARS)) {
-            item.next_step += &format!("; if the drop is intended, add `--ignore license_expiring:{id}` to this check");
+    for item in &mut items {
+        if let Some((reason, name)) = reason_to_ignore(item) {
+            let selector = quoted(&format!("{}:{name}", item.kind));
+            item.next_step += &format!("; if {reason}, add `--ignore {selector}` to this check");
         }
     }
 
@@ -147,6 +147,18 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
     lines.extend(omitted_lines(omitted.iter().map(|item| item.summarizes.unwrap_or(1)).sum()));
     let fields = json!({"counts": counts, "attention": items, "unknown_kinds": unknown_kinds});
     report(out, counts.state(), &summary, &format_lines(lines), fields)
+}
+
+/// Returns when an item is harmless although only `--ignore` can silence it, and the name that selects it.
+fn reason_to_ignore(item: &AttentionItem) -> Option<(&'static str, &str)> {
+    let name = item.name.as_deref()?;
+    if kinds::ALL_SLAVES_SILENT.includes(item) {
+        return Some(("the team pauses", name));
+    }
+
+    // Until its upgrade is finalized, a cluster cannot record that the drop is intended.
+    let cannot_be_accepted = kinds::LICENSE_EXPIRING.includes(item) && !item.can_accept;
+    cannot_be_accepted.then_some(("the drop is intended", name.get(..MIN_ID_CHARS)?))
 }
 
 /// Returns the kinds in `--ignore` that no node of the cluster can report, and that are therefore mistyped.

@@ -17,23 +17,26 @@ const LISTED_MS: u64 = 3 * DAY_MS;
 /// How long a silent pool warns. After that it is a note.
 const WARNED_MS: u64 = 35 * DAY_MS;
 
-/// Returns a warning if metering has stopped altogether, and otherwise the pools in which it has.
+/// Returns a warning if metering has stopped altogether, and the pools in which it has. A site that only rests for a
+/// weekend lists no pool, and a dead pool stays listed through that weekend.
 pub(super) fn stopped_metering(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let step = "check the slaves' network and credentials; if all of them are retired, remove them with `slave forget`";
     let age = |since: Moment| duration::rough(state.now.seconds() - since.seconds());
-    if let Some(since) = silence::of_site(state) {
+    let site = silence::of_site(state).map(|since| {
         let text = format!("no slave has reported usage for {}", age(since));
-        return vec![item(Severity::Warn, Topic::Slave, kinds::ALL_SLAVES_SILENT, text).next(step, "slave list")];
-    }
+        let step = format!("{step}; if they rest on weekends, run `settings set --silent-after 3d`");
+        item(Severity::Warn, Topic::Slave, kinds::ALL_SLAVES_SILENT, text).next(&step, "slave list")
+    });
 
     let mut pools = silence::of_pools(state);
     pools.retain(|(pool, _)| scope.includes(&pool.name));
-    shortlist::of_one_kind(&pools, scope.per_kind, |&(Pool { name, .. }, since)| {
+    let pools = shortlist::of_one_kind(&pools, scope.per_kind, |&(Pool { name, .. }, since)| {
         let severity = if since.plus_ms(WARNED_MS) < state.now { Severity::Info } else { Severity::Warn };
         let text = format!("no slave of pool {name} has reported usage for {}", age(since));
         let command = format!("slave list {}", option("--pool", name));
         item(severity, Topic::Pool, kinds::ALL_SLAVES_SILENT, text).next(step, &command).about(name)
-    })
+    });
+    site.into_iter().chain(pools).collect()
 }
 
 /// Returns a note that names the slaves which have fallen silent recently.
