@@ -177,6 +177,25 @@ async fn a_scripts_overage_stays_until_a_later_day_is_reported_or_its_own_is_fin
 }
 
 #[tokio::test]
+async fn an_overage_that_todays_quota_would_cover_says_when_it_ends() {
+    let estate = site_with_overages(&[], 0).await;
+    estate.report("a", 150).await;
+    estate.at(DAY);
+
+    let advice = async |quota: u64| {
+        estate.ask(200, "PATCH pools/web", json!({"quota": quota})).await;
+        items_of(&estate, "pool_over_quota", &["remedy", "next_step"]).await.concat()
+    };
+    assert_eq!(advice(149).await, "raise_quota check that day's top consumers, or raise the quota");
+    assert!(advice(150).await.ends_with("ends by itself within three days"));
+    estate.report("a", 1).await;
+    assert_eq!(advice(150).await, "inspect today's quota would cover that day; this warning ends at midnight");
+
+    estate.at(2 * DAY);
+    assert_eq!(warnings(&estate).await, "");
+}
+
+#[tokio::test]
 async fn each_pool_has_one_overage_and_one_item_counts_the_rest() {
     let estate = Estate::new();
     for name in ["a", "b", "c", "d", "e"] {
