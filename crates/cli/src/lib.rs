@@ -292,8 +292,8 @@ impl<S: Server> Cli<S> {
             times::enable();
         }
 
-        if let Command::Status(status::Status { check: true, all, ignore }) = cli.command {
-            return status::check::run(cli.client, Output::new(cli.output), all, &ignore);
+        if let Command::Status(status @ status::Status { check: true, .. }) = cli.command {
+            return status::check::run(cli.client, Output::new(cli.output), &status);
         }
 
         // `seat run` has its own exit codes, because it passes on those of the program.

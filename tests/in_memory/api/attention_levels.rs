@@ -196,6 +196,22 @@ async fn an_overage_that_todays_quota_would_cover_says_when_it_ends() {
 }
 
 #[tokio::test]
+async fn an_overage_keeps_its_day_at_midnight_and_the_next_one_has_another() {
+    let estate = site_with_overages(&[], 0).await;
+    for kind in ["pool_over_quota", "stack_over_quota"] {
+        assert_eq!(items_of(&estate, kind, &["day"]).await, [""; 0]);
+    }
+
+    for (day, bytes, expected) in [(0, 1_500, "2026-11-22"), (1, 1, "2026-11-22"), (1, 1_500, "2026-11-23")] {
+        estate.at(day * DAY);
+        estate.report("a", bytes).await;
+        for kind in ["pool_over_quota", "stack_over_quota"] {
+            assert_eq!(items_of(&estate, kind, &["day"]).await, [expected], "{kind}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn each_pool_has_one_overage_and_one_item_counts_the_rest() {
     let estate = Estate::new();
     for name in ["a", "b", "c", "d", "e"] {

@@ -1,10 +1,13 @@
 //! `status --check` as a monitoring system sees it: an exit code and standard output.
 
+use std::fs;
+
 use quartermaster_client::types;
-use quartermaster_testkit::{MockServer, Output, Reaction, wait_for};
+use quartermaster_testkit::{Command, MockServer, Output, Reaction, require, wait_for};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
+use crate::harness::node::BINARY;
 
 /// Checks the exit code and the state that goes with it, and returns the rest of the first line.
 #[track_caller]
@@ -36,7 +39,7 @@ fn check_version(version: &str, attention: Reaction, options: &str) -> Output {
         ok(json!({"items": [], "total": 30})),
     ]);
     let folder = Cluster::empty();
-    std::fs::write(folder.path("token"), "qm_test").expect("a writable folder");
+    fs::write(folder.path("token"), "qm_test").expect("a writable folder");
     folder.anonymous(&format!("status --check --token-file token --addr {} {options}", node.url)).run()
 }
 
@@ -98,6 +101,77 @@ fn a_silent_pool_offers_the_option_that_ignores_it_alone() {
 }
 
 #[test]
+fn only_a_change_of_the_items_or_their_urgency_is_printed() {
+    let folder = tempfile::tempdir().unwrap();
+    let item = |name, day, due_at: Option<&str>, text| json!({"severity": "WARN", "topic": "pool", "kind": "pool_over_quota", "name": name, "day": day, "due_at": due_at, "text": text, "next_step": ""});
+    let over = |name, day| item(name, day, None, "over");
+    // The mock's time is that of 1970.
+    let urgent = item("web", "1970-01-02", Some("1970-01-02T00:00:00Z"), "far over");
+    let note = json!({"severity": "INFO", "topic": "slave", "kind": "slave_silent", "text": "silent", "next_step": ""});
+
+    for (what, items, options, code, is_printed) in [
+        ("the first run", json!([]), "", 0, true),
+        ("a note", json!([note]), "", 0, false),
+        ("a warning", json!([over("web", "1970-01-01")]), "", 1, true),
+        ("another text", json!([item("web", "1970-01-01", None, "more")]), "", 1, false),
+        ("another day", json!([over("web", "1970-01-02")]), "", 1, true),
+        ("urgency", json!([urgent]), "", 2, true),
+        ("a second pool", json!([over("web", "1970-01-02"), over("db", "1970-01-02")]), "", 1, true),
+        ("another order", json!([over("db", "1970-01-02"), over("web", "1970-01-02")]), "-o json", 1, false),
+        ("no answer", json!("unreadable"), "", 3, true),
+        ("still no answer", json!(7), "", 3, false),
+        ("the return to OK", json!([]), "", 0, true),
+        ("an ignored item", json!([over("db", "1970-01-03")]), "--ignore pool_over_quota", 0, false),
+        ("a mistyped kind", json!([]), "--ignore pool_over", 0, true),
+    ] {
+        let attention = Reaction::respond(200, json!({"items": items}).to_string());
+        let output = check_mock(attention, &format!("--changes {}/last {options}", folder.path().display()));
+        assert_eq!((!output.exits(code).stdout().is_empty(), &*output.stderr()), (is_printed, ""), "{what}");
+    }
+}
+
+#[test]
+fn a_result_that_cannot_be_saved_is_always_printed_and_destroys_no_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let check = |file: &str| check_mock(Reaction::respond(200, r#"{"items": []}"#), &format!("--changes {file}"));
+    fs::write(folder.path().join("token"), "qm_secret").unwrap();
+    Command::new("mkfifo").arg(folder.path().join("pipe")).run().succeeds();
+
+    for name in ["token", "pipe", ".", "missing/last"].repeat(2) {
+        let output = check(&folder.path().join(name).display().to_string());
+        assert!(summary(&output, 0).starts_with("no problems"), "{name}");
+        assert!(output.stderr().contains("cannot save the result in"), "{name}: {}", output.stderr());
+    }
+    assert_eq!(fs::read_to_string(folder.path().join("token")).unwrap(), "qm_secret");
+    assert_eq!(summary(&check("-"), 3), "cannot write this file to standard output");
+}
+
+#[test]
+fn the_cron_script_of_0_11_prints_the_same_changes_and_its_file_can_be_taken_over() {
+    require!(Program("jq"));
+
+    let cluster = Cluster::start(1);
+    fs::write(cluster.path("token"), &cluster.token).unwrap();
+    let check = format!("{BINARY} status --check --addr {} --token-file token", cluster.nodes[0].url());
+    let script = include_str!("../../released/0.11/check_quartermaster_changes");
+    let script = script.replace("/usr/local/bin/check_quartermaster", &check);
+    let option = |file| format!("{check} --changes {file}");
+    let prints = |line: &str| {
+        let output = cluster.in_folder(Command::shell(line)).env("HOME", cluster.folder.path()).run();
+        assert_eq!(output.stderr(), "");
+        output.stdout().starts_with("QUARTERMASTER ")
+    };
+
+    let both = || [prints(&script), prints(&option("last"))];
+    assert_eq!([both(), both()], [[true; 2], [false; 2]]);
+    cluster.install(&cluster.signed_license("1TB"));
+    assert_eq!([both(), both()], [[true; 2], [false; 2]]);
+
+    prints(&option(".check_quartermaster"));
+    assert!(!prints(&option(".check_quartermaster")));
+}
+
+#[test]
 fn an_unknown_kind_is_named_below_an_unchanged_summary() {
     let item = json!({"severity": "WARN", "topic": "pool", "kind": "new", "text": "a", "next_step": ""});
     let check = |version: &str, options: &str| {
@@ -133,7 +207,7 @@ fn a_viewer_gets_every_item_and_any_failure_is_unknown() {
         cluster.report(name, 500);
     }
     let password = "a password for tests";
-    std::fs::write(cluster.path("secret"), password).unwrap();
+    fs::write(cluster.path("secret"), password).unwrap();
     for role in ["viewer", "seat_holder"] {
         cluster.write("POST", "/api/v1/users", &json!({"name": role, "password": password, "roles": [role]}));
     }

@@ -4,6 +4,7 @@
 //! therefore reported there as `UNKNOWN`, instead of with the usual exit codes.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
@@ -19,9 +20,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{attention_lines, attention_request, best_informed, format_lines, get_cluster, omitted_lines, part};
+use super::changes::Changes;
+use super::{
+    Status, attention_lines, attention_request, best_informed, format_lines, get_cluster, omitted_lines, part,
+};
 use crate::print::{Format, Output, plain};
-use crate::{ClientOptions, Exit, Failure, Response, runtime, times};
+use crate::{ClientOptions, Exit, Failure, Response, files, runtime, times, warnings};
 
 /// How long the check may outlast `--timeout`, so that a request that times out can still report its own error.
 const GRACE: Duration = Duration::from_secs(3);
@@ -108,15 +112,26 @@ pub(crate) fn is_invoked(arguments: &[String]) -> bool {
 pub(crate) fn reject(error: &clap::Error) -> ExitCode {
     let text = error.to_string();
     let message = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
-    report_failure(Output::new(Format::Table), &Failure::usage(message).hint("see quartermaster status --help"))
+    let failure = Failure::usage(message).hint("see quartermaster status --help");
+    Report::of_failure(&failure).print(Output::new(Format::Table))
 }
 
-pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: &[Selector]) -> ExitCode {
-    let mut answer = match ask_with_deadline(options) {
-        Ok(answer) => answer,
-        Err(failure) => return report_failure(out, &failure),
-    };
+pub(crate) fn run(options: ClientOptions, out: Output, status: &Status) -> ExitCode {
+    if let Some(Err(failure)) = status.changes.as_deref().map(files::check_destination) {
+        return Report::of_failure(&failure).print(out);
+    }
 
+    let report = match ask_with_deadline(options) {
+        Ok(answer) => judge(answer, status.all, &status.ignore),
+        Err(failure) => Report::of_failure(&failure),
+    };
+    match &status.changes {
+        Some(file) => report.print_if_changed(out, file),
+        None => report.print(out),
+    }
+}
+
+fn judge(mut answer: Answer, lists_all: bool, ignore: &[Selector]) -> Report {
     let unknown_kinds = unknown_kinds(ignore, &answer);
     let is_note = |item: &AttentionItem| !matches!(item.severity, Severity::Error | Severity::Warn);
     let is_ignored = |item: &mut AttentionItem| !is_note(item) && ignore.iter().any(|selector| selector.matches(item));
@@ -146,7 +161,7 @@ pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: 
     lines.extend(attention_lines(listed, answer.now, true));
     lines.extend(omitted_lines(omitted.iter().map(|item| item.summarizes.unwrap_or(1)).sum()));
     let fields = json!({"counts": counts, "attention": items, "unknown_kinds": unknown_kinds});
-    report(out, counts.state(), &summary, &format_lines(lines), fields)
+    Report::new(counts.state(), &summary, &format_lines(lines), fields)
 }
 
 /// Returns when an item is harmless although only `--ignore` can silence it, and the name that selects it.
@@ -177,26 +192,61 @@ fn has_newer_node(cluster: &Cluster) -> bool {
     versions.any(|version| numbers(version) > numbers(env!("CARGO_PKG_VERSION")))
 }
 
-fn report_failure(out: Output, failure: &Failure) -> ExitCode {
-    times::skip_lookup();
-    let tried: Vec<String> = failure.tried.iter().map(|attempt| format!("{}: {}", attempt.node, attempt.why)).collect();
-    let fields = json!({"counts": null, "attention": null, "tried": tried, "hint": failure.hint});
-    let lines = tried.into_iter().map(|line| ("Tried", line)).chain(failure.hint.clone().map(|hint| ("Hint", hint)));
-    report(out, State::Unknown, &failure.message, &format_lines(lines.collect()), fields)
+/// A check's output in both formats.
+struct Report {
+    state: State,
+    text: String,
+    json: Value,
 }
 
-/// Prints the summary, followed by `details` as text or by `fields` as JSON.
-fn report(out: Output, state: State, summary: &str, details: &str, mut fields: Value) -> ExitCode {
-    fields["state"] = state.name().into();
-    fields["summary"] = summary.into();
-    // A `|` on any line starts performance data, and there is no way to escape it.
-    let text = || format!("QUARTERMASTER {}: {}\n{details}", state.name(), plain(summary)).replace('|', "¦");
-    match out.either(&fields, text) {
-        Err(failure) if failure.exit != Exit::Done => {
-            failure.print();
-            ExitCode::from(State::Unknown as u8)
+impl Report {
+    /// The summary is followed by `details` as text, and by `fields` as JSON.
+    fn new(state: State, summary: &str, details: &str, mut fields: Value) -> Report {
+        fields["state"] = state.name().into();
+        fields["summary"] = summary.into();
+        // A `|` on any line starts performance data, and there is no way to escape it.
+        let text = format!("QUARTERMASTER {}: {}\n{details}", state.name(), plain(summary)).replace('|', "¦");
+        Report { state, text, json: fields }
+    }
+
+    fn of_failure(failure: &Failure) -> Report {
+        times::skip_lookup();
+        let tried: Vec<String> =
+            failure.tried.iter().map(|attempt| format!("{}: {}", attempt.node, attempt.why)).collect();
+        let fields = json!({"counts": null, "attention": null, "tried": tried, "hint": failure.hint});
+        let lines =
+            tried.into_iter().map(|line| ("Tried", line)).chain(failure.hint.clone().map(|hint| ("Hint", hint)));
+        Report::new(State::Unknown, &failure.message, &format_lines(lines.collect()), fields)
+    }
+
+    fn print(&self, out: Output) -> ExitCode {
+        self.exit_code(out.either(&self.json, || self.text.clone()))
+    }
+
+    /// Prints the report unless the file has the same result, and then saves it. A file that cannot be written would
+    /// hide a return to its result, so every run writes it, and prints the report if that fails.
+    fn print_if_changed(&self, out: Output, file: &Path) -> ExitCode {
+        let changes = Changes::new(file, &self.json);
+        let is_new = !changes.is_saved();
+        // A result that was not delivered must not be saved.
+        if is_new && let Err(failure) = out.either(&self.json, || self.text.clone()) {
+            return self.exit_code(Err(failure));
         }
-        _ => ExitCode::from(state as u8),
+
+        let Err(error) = changes.save() else { return self.exit_code(Ok(())) };
+        let code = if is_new { self.exit_code(Ok(())) } else { self.print(out) };
+        warnings::warn(&format!("cannot save the result in {}, so every check prints it: {error}", file.display()));
+        code
+    }
+
+    fn exit_code(&self, printed: Result<(), Failure>) -> ExitCode {
+        match printed {
+            Err(failure) if failure.exit != Exit::Done => {
+                failure.print();
+                ExitCode::from(State::Unknown as u8)
+            }
+            _ => ExitCode::from(self.state as u8),
+        }
     }
 }
 

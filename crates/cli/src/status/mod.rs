@@ -3,7 +3,10 @@
 //! All requests are *stale reads*, which a node serves from its own state, so that the command also works without a
 //! majority. Below the summary come the attention items. The forecast adds what is expected to become a problem later.
 
+mod changes;
 pub(super) mod check;
+
+use std::path::PathBuf;
 
 use clap::Args;
 use quartermaster_client::types::{
@@ -30,6 +33,7 @@ Examples:
   quartermaster status --all
   quartermaster status --check
   quartermaster status --check --ignore pool_runs_out:web
+  quartermaster status --check --changes last-check
   quartermaster status -o json
 
 Exits with 0 if the cluster is healthy, and with 5 if it is not. Exits with 3 if no node can be reached,
@@ -50,6 +54,9 @@ pub(super) struct Status {
     /// Leave items out of the check, by the kind and name that -o json prints. Can be repeated
     #[arg(long, value_name = "KIND[:NAME]", requires = "check", value_parser = check::Selector::parse)]
     pub(super) ignore: Vec<check::Selector>,
+    /// Print the check only if its result differs from the one that it saved in this file, as for cron
+    #[arg(long, value_name = "FILE", requires = "check")]
+    pub(super) changes: Option<PathBuf>,
 }
 
 /// Maximum number of messages to request, most severe first.

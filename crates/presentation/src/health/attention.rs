@@ -47,6 +47,7 @@ fn item_of_any_kind(severity: Severity, topic: Topic, kind: &str, text: String) 
         due_at: None,
         summarizes: None,
         can_accept: false,
+        day: None,
     }
 }
 

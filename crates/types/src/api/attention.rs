@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Severity, Timestamp};
+use super::{Date, Severity, Timestamp};
 
 /// The list of problems that need attention.
 ///
@@ -55,6 +55,10 @@ pub struct AttentionItem {
     /// True if accepting the expiry of the named license would end this item. Absent if it is false.
     #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub can_accept: bool,
+    /// The license day on which a pool or stack has exceeded its quota. Absent for other items, or if the node is older
+    /// than 0.12.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub day: Option<Date>,
 }
 
 string_enum! {

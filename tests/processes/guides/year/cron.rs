@@ -20,10 +20,9 @@ pub(super) fn command(page: &str, text: &str) -> String {
 }
 
 /// Returns the names and the texts of the scripts that the manual installs in `/usr/local/bin`.
-pub(super) fn scripts() -> [(&'static str, String); 3] {
+pub(super) fn scripts() -> [(&'static str, String); 2] {
     [
         ("check_quartermaster", block(super::CHECK_PAGE, "exec quartermaster status --check")),
-        ("check_quartermaster_changes", block(super::CHECK_PAGE, "last=")),
         ("report_backups", block(super::REPORT_PAGE, "# Usage: report_backups")),
     ]
 }

@@ -36,6 +36,8 @@ pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let warnings = LazyCell::new(|| warnings_by_pool(state));
     let to_item = |message: &MessageView| AttentionItem {
         due_at: deadline(state, message, &sized_sums).map(Into::into),
+        day: matches!(message.category, Category::PoolOverQuota | Category::StackOverQuota)
+            .then(|| state.calendar.today.into()),
         ..of_message(state, message, || warnings[&message.pool])
     };
 

@@ -8,7 +8,7 @@ use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::select::fullness;
 use quartermaster_core::projection::status::overage::{self, Overage};
-use quartermaster_presentation::health::{Advice as _, item, kinds, option};
+use quartermaster_presentation::health::{Advice as _, Kind, item, kinds, option};
 use quartermaster_types::quantity::used_of;
 
 use super::Scope;
@@ -32,8 +32,7 @@ pub(super) fn of_stacks(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> 
     });
 
     let to_item = |stack: Subject<'_>| {
-        let warning =
-            item(Severity::Warn, Topic::Stack, kinds::STACK_OVER_QUOTA, stack.text("stack")).about(stack.name);
+        let warning = stack.warning(Topic::Stack, kinds::STACK_OVER_QUOTA);
         let command = format!("usage history --top --day {}", stack.overage.day);
         match stack.step_if_resolved() {
             Some(step) => warning.next(step, &command),
@@ -56,7 +55,7 @@ pub(super) fn of_pools(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     });
 
     let to_item = |pool: Subject<'_>| {
-        let warning = item(Severity::Warn, Topic::Pool, kinds::POOL_OVER_QUOTA, pool.text("pool")).about(pool.name);
+        let warning = pool.warning(Topic::Pool, kinds::POOL_OVER_QUOTA);
         let command = format!("usage history --top {} --day {}", option("--pool", pool.name), pool.overage.day);
         match pool.step_if_resolved() {
             Some(step) => warning.next(step, &command),
@@ -78,9 +77,11 @@ fn worst_first<'a>(subjects: impl Iterator<Item = Subject<'a>>, scope: &Scope<'_
 }
 
 impl Subject<'_> {
-    fn text(&self, noun: &str) -> String {
+    fn warning(&self, topic: Topic, kind: &Kind) -> AttentionItem {
         let Overage { day, usage, .. } = self.overage;
-        format!("{noun} {} was over its quota on {day}: {}", self.name, used_of(usage.used_bytes, usage.quota_bytes))
+        let amounts = used_of(usage.used_bytes, usage.quota_bytes);
+        let text = format!("{topic} {} was over its quota on {day}: {amounts}", self.name);
+        AttentionItem { day: Some(day.into()), ..item(Severity::Warn, topic, kind, text).about(self.name) }
     }
 
     /// Returns the next step if the quota has since been raised far enough, so that only waiting is left.
