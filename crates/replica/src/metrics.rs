@@ -181,6 +181,7 @@ names! {
     DAY_ROLLOVER = "quartermaster_day_rollover_timestamp_seconds";
     DAY_ENDS = "quartermaster_day_ends_timestamp_seconds";
     MESSAGES = "quartermaster_messages";
+    ATTENTION = "quartermaster_attention";
     RAFT_HAS_LEADER = "quartermaster_raft_has_leader";
     RAFT_QUORUM_LOST = "quartermaster_raft_quorum_lost_seconds";
     RAFT_IS_LEADER = "quartermaster_raft_is_leader";
@@ -387,6 +388,11 @@ pub const ALL: &[Metric] = &[
     scraped(DAY_ROLLOVER, "Start time of the current license day.", &[]),
     scraped(DAY_ENDS, "End time of the current license day.", &[]),
     scraped(MESSAGES, "Number of active messages.", &["category", "severity"]),
+    scraped(
+        ATTENTION,
+        "1 for each warning or problem that needs attention, up to a minute late; absent while the node has no leader.",
+        &["kind", "name", "topic"],
+    ),
     scraped(
         RAFT_HAS_LEADER,
         "Whether this node has a leader confirmed by a majority, and can therefore accept writes.",

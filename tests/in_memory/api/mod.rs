@@ -4,6 +4,7 @@
 mod adjustments;
 mod attention;
 mod attention_levels;
+mod attention_metrics;
 mod changes;
 mod conditions;
 mod console;

@@ -25,12 +25,12 @@ pub(super) async fn ask(estate: &Estate, token: &str, request: &str, body: Value
     (response.status.as_u16(), serde_json::from_str(&text).unwrap_or_default())
 }
 
-async fn use_token(estate: &Estate, token: &str) {
+pub(super) async fn use_token(estate: &Estate, token: &str) {
     assert_eq!(ask(estate, token, "GET /api/v1/whoami", Value::Null).await.0, 200);
 }
 
 /// Does what a node does every few seconds.
-async fn record(estate: &Estate) {
+pub(super) async fn record(estate: &Estate) {
     let deadline = Instant::now() + Duration::from_secs(300);
     estate.cluster.context.access.record_token_use(deadline).await.expect("it is recorded");
 }

@@ -240,10 +240,13 @@ fn a_viewer_gets_every_item_and_any_failure_is_unknown() {
 }
 
 #[test]
-fn a_cluster_without_a_leader_is_critical() {
+fn a_cluster_without_a_leader_is_critical_and_exports_no_items() {
     let mut cluster = Cluster::start(2);
     cluster.wait_until_equal();
     let leader = cluster.leader();
+    let series = r#"quartermaster_attention{kind="two_voters",name="",topic="cluster"} 1"#;
+    assert!(cluster.nodes.iter().all(|node| node.scrape().contains(series)));
+
     cluster.nodes[leader].kill();
     wait_for("the lost majority is noticed", || {
         let view = cluster.get(1 - leader, "/api/v1/cluster?consistency=stale");
@@ -251,4 +254,5 @@ fn a_cluster_without_a_leader_is_critical() {
     });
     let line = summary(&cluster.run("status --check"), 2);
     assert!(line.contains("no majority"), "{line}");
+    assert!(!cluster.nodes[1 - leader].scrape().contains("quartermaster_attention"), "its state is stale");
 }

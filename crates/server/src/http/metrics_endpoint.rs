@@ -93,10 +93,12 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
 
     // The rest iterates over the whole state and all recorded series, which would block a request thread for too long.
     let seat_counters = Arc::clone(&state.seat_counters);
+    let attention = Arc::clone(&state.attention);
     let context = Arc::clone(&state.context);
     let recorder = state.recorder.clone();
     let task = tokio::task::spawn_blocking(move || {
         if let Ok(view) = view {
+            attention.write(&mut text, &context, &view);
             state_metrics(&mut text, view, &context, &seat_counters);
         }
         text.text() + &recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default()

@@ -7,6 +7,7 @@
 //! The *backlog* is the connections that wait to be accepted. In the metrics, a series is given as a list of label
 //! values and a number.
 
+mod attention_metrics;
 mod backlog;
 mod client_address;
 mod connection;
@@ -62,6 +63,7 @@ pub struct ServerState {
     /// The number of requests in flight. The gauge's handle is cached here, because each request updates it twice.
     in_flight: Gauge,
     seat_counters: Arc<SeatCounters>,
+    attention: Arc<attention_metrics::AttentionSeries>,
     stopping: AtomicBool,
 }
 
@@ -93,6 +95,7 @@ impl ServerState {
             trusted_proxies,
             in_flight,
             seat_counters: Arc::default(),
+            attention: Arc::default(),
             stopping: AtomicBool::new(false),
         })
     }

@@ -14,6 +14,8 @@ use quartermaster_presentation::health::{Advice as _, item, kinds, quoted};
 use quartermaster_replica::Reply;
 
 use super::user_group;
+use crate::Context;
+use crate::auth::Caller;
 use crate::auth::oidc::{Claims, Provider};
 use crate::native::handlers::{Call, Result, account, bad_body, missing};
 use crate::native::schema::{AttentionItem, OidcProviderKind, Remedy, Severity, Topic};
@@ -208,8 +210,12 @@ fn broad_rules(state: &State) -> impl Iterator<Item = (&Name, &TrustRule)> {
 }
 
 /// Returns a warning for each broad rule. Only callers who manage users get them, because they reveal how to sign in.
-pub(in crate::native) fn broad_rule_attention(call: &Call) -> impl Iterator<Item = AttentionItem> {
-    let rules = broad_rules(&call.view().state).take_while(|_| call.caller().may(Right::ManageUsers));
+pub(in crate::native) fn broad_rule_attention(
+    state: &State,
+    caller: Option<&Caller>,
+) -> impl Iterator<Item = AttentionItem> {
+    let is_visible = caller.is_some_and(|caller| caller.may(Right::ManageUsers));
+    let rules = broad_rules(state).take_while(move |_| is_visible);
     rules.map(|(user, rule)| {
         let text =
             format!("the jobs of strangers may be able to sign in as {user}, by the trust rule `{}`", rule.label());
@@ -223,8 +229,8 @@ pub(in crate::native) fn broad_rule_attention(call: &Call) -> impl Iterator<Item
 }
 
 /// Returns a warning for each provider that this node cannot use.
-pub(in crate::native) fn attention(call: &Call) -> impl Iterator<Item = AttentionItem> {
-    call.cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| {
+pub(in crate::native) fn attention(cx: &Context) -> impl Iterator<Item = AttentionItem> {
+    cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| {
         let text = format!("this node cannot use OpenID Connect provider {}", provider.settings.name);
         item(Severity::Warn, Topic::Cluster, kinds::PROVIDER_UNAVAILABLE, text).next("find the cause", "oidc check")
     })

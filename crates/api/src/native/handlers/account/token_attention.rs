@@ -12,11 +12,11 @@ use crate::native::handlers::attention::Scope;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Names the first of the tokens that the caller may list, and counts the others.
-pub(in crate::native) fn items(state: &State, caller: &Caller, scope: &Scope<'_>) -> Vec<AttentionItem> {
+pub(in crate::native) fn items(state: &State, caller: Option<&Caller>, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let mut items = Vec::new();
     let mut other_expiries = Vec::new();
     for token in expiring(state) {
-        let is_visible = caller.may(Right::ManageUsers) || token.user == caller.actor.user;
+        let is_visible = caller.is_some_and(|caller| caller.may(Right::ManageUsers) || token.user == caller.actor.user);
         // A filter must not reveal who owns a hidden token.
         let is_wanted = scope.includes_all()
             || (is_visible && (scope.includes(&token.user) || scope.includes(&token.id.to_string())));

@@ -1,25 +1,26 @@
 //! Attention items for scheduled backups.
 
 use quartermaster_core::domain::cluster::backup::Backups;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::health::{Advice as _, item, kinds};
 use quartermaster_types::duration;
 
-use super::Call;
+use crate::Context;
 use crate::native::schema::{AttentionItem, Severity, Topic};
 
 /// How long an overdue backup may take. The alert `BackupTooOld` waits equally long.
 const GRACE_MS: u64 = 3_600_000;
 
 /// Corrects the items about backups, which were made without knowing the schedule.
-pub(super) fn apply_schedule(items: &mut Vec<AttentionItem>, call: &Call, now: Moment) {
-    let backups = &call.view().state.backups;
+pub(super) fn apply_schedule(items: &mut Vec<AttentionItem>, cx: &Context, state: &State, now: Moment) {
+    let backups = &state.backups;
     if backups.every_ms == 0 {
         return;
     }
 
     items.retain(|item| !kinds::BACKUP_OLD.includes(item));
-    if let Some(item) = no_backup_folder(call) {
+    if let Some(item) = no_backup_folder(cx) {
         items.retain(|item| !kinds::NO_BACKUP.includes(item));
         items.push(item);
     } else if !items.iter().any(|item| kinds::BACKUP_FAILED.includes(item)) {
@@ -45,8 +46,8 @@ fn overdue(backups: &Backups, now: Moment) -> Option<AttentionItem> {
 
 /// Returns a warning if backups are scheduled but no node can make them. A node that is down or runs an older release
 /// is assumed to have a folder.
-fn no_backup_folder(call: &Call) -> Option<AttentionItem> {
-    let members = call.cx.replica.status().members;
+fn no_backup_folder(cx: &Context) -> Option<AttentionItem> {
+    let members = cx.replica.status().members;
     if members.is_empty() || members.iter().any(|member| !member.report.lacks_backup_folder) {
         return None;
     }

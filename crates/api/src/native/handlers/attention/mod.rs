@@ -1,7 +1,7 @@
 //! `GET /attention`: combines cluster health, messages and the forecast into one list of items, each with a next step.
 //!
-//! `status` and the console show this list. In the builder of an item, `next` sets the advice and the suggested
-//! command, `about` names the affected object, and `offer` sets the remedy.
+//! `status`, the console and the metrics show this list. In the builder of an item, `next` sets the advice and the
+//! suggested command, `about` names the affected object, and `offer` sets the remedy.
 
 mod backups;
 mod messages;
@@ -21,36 +21,52 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
 use quartermaster_presentation::health::{Advice as _, item, kinds, option};
+use quartermaster_replica::View;
 use quartermaster_system::zone::Zone;
 
 pub(in crate::native) use self::scope::Scope;
-use super::account::token_attention;
+use super::account::{oidc, token_attention};
 use super::accounting::missing_data;
 use super::gate::agent;
 use super::pool::misnamed;
 use super::source::attention;
 use super::usage::late;
 use super::{Call, Result, cluster};
+use crate::Context;
+use crate::auth::Caller;
 use crate::native::as_of;
 use crate::native::schema::{Attention, AttentionItem, Remedy, Severity, Topic};
 use crate::response::Response;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    let state = &call.view().state;
-    let usage = &call.view().usage;
-    let scope = &Scope::of(&call.head)?;
+    let scope = Scope::of(&call.head)?;
+    let is_current = !as_of::is_requested(&call.head);
+    Ok(Response::ok(&Attention { items: list(&call.cx, call.view(), Some(call.caller()), &scope, is_current) }))
+}
+
+/// Returns what `status --check` would get from this node for a viewer who has no tokens. It asks no other node.
+#[must_use]
+pub fn public_attention(cx: &Context, view: &View) -> Vec<AttentionItem> {
+    let is_current = true;
+    list(cx, view, None, &Scope::everything(), is_current)
+}
+
+/// Returns the items, most urgent first. Without a caller, it leaves out those that need more than the `view` permission.
+fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, is_current: bool) -> Vec<AttentionItem> {
+    let state = &view.state;
+    let usage = &view.usage;
     let mut items = Vec::new();
     let mut has_leader = true;
 
     // The journal does not record the health of nodes, so as-of queries omit it.
-    if !as_of::is_requested(&call.head) {
-        let cluster = cluster::cluster(call, state);
+    if is_current {
+        let cluster = cluster::cluster(cx, state);
         let zone = Zone::named(&state.settings.zone);
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
-        items.extend(shortlist::of_each_kind(super::account::oidc::attention(call).collect(), scope));
-        items.extend(shortlist::of_each_kind(super::account::oidc::broad_rule_attention(call).collect(), scope));
-        backups::apply_schedule(&mut items, call, Moment(cluster.time.millis()));
+        items.extend(shortlist::of_each_kind(oidc::attention(cx).collect(), scope));
+        items.extend(shortlist::of_each_kind(oidc::broad_rule_attention(state, caller).collect(), scope));
+        backups::apply_schedule(&mut items, cx, state, Moment(cluster.time.millis()));
     }
 
     items.extend(no_license(state));
@@ -73,7 +89,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }
 
     items.extend(attention::items(state, has_leader, scope));
-    items.extend(token_attention::items(state, call.caller(), scope));
+    items.extend(token_attention::items(state, caller, scope));
     items.extend(notices(state).iter().take(scope.per_kind).map(|notice| {
         item(Severity::Info, Topic::License, kinds::LICENSE_NOTICE, notice.as_str())
             .next("contact the license's issuer", "")
@@ -84,7 +100,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     replace_impossible_remedies(&mut items, state);
     unused_quota::advise_activation(&mut items, state);
     health::sort(&mut items, state.now.into());
-    Ok(Response::ok(&Attention { items }))
+    items
 }
 
 /// Offers a new license instead of a larger quota for the pool of a free or trial license, which cannot be edited.

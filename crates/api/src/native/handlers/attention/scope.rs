@@ -35,6 +35,11 @@ impl<'a> Scope<'a> {
         Ok(Scope { per_kind, is_overview: requested.is_none() && names.is_empty(), names })
     }
 
+    /// Selects as many items as a request can.
+    pub(super) const fn everything() -> Scope<'a> {
+        Scope { per_kind: MAX_PER_KIND, is_overview: false, names: BTreeSet::new() }
+    }
+
     pub(in crate::native) fn includes_all(&self) -> bool {
         self.names.is_empty()
     }

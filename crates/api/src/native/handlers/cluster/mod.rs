@@ -25,6 +25,7 @@ use quartermaster_replica::{Consistency, MemberStatus, Status, Unavailable, View
 use tokio::time::Instant;
 
 use super::{Call, Result, bad_body, done};
+use crate::Context;
 use crate::native::schema::MemberRole;
 use crate::native::views::cluster::backup;
 use crate::native::{as_of, schema};
@@ -39,7 +40,7 @@ const MAX_CATCH_UP_TIME: Duration = Duration::from_secs(2);
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    let cluster = cluster(call, state);
+    let cluster = cluster(&call.cx, state);
     Ok(Response::ok(&if as_of::is_requested(&call.head) { as_of::cluster(cluster, state) } else { cluster }))
 }
 
@@ -151,7 +152,7 @@ pub(in crate::native) async fn upgrade_rules(call: &mut Call) -> Result {
     let current = call.view().state.rules;
     let newest = call.cx.replica.status().newest_common_rules(current)?;
     let reply = call.submit(Command::UpgradeRules { rules: newest }, b"").await?;
-    Ok(Response::ok(&cluster(call, &reply.view.state)))
+    Ok(Response::ok(&cluster(&call.cx, &reply.view.state)))
 }
 
 /// Sets cluster time from the clocks of a majority of nodes. Does nothing if it already agrees with them.
@@ -163,11 +164,11 @@ pub(in crate::native) async fn set_time(call: &mut Call) -> Result {
         let majority_time = call.cx.replica.right_time()?;
         let reply = call.submit(Command::SetTime(majority_time), b"").await?;
         if call.head.dry_run {
-            return Ok(Response::ok(&cluster(call, &reply.view.state)));
+            return Ok(Response::ok(&cluster(&call.cx, &reply.view.state)));
         }
         return Ok(changed_cluster(call, &reply.view).await);
     }
-    Ok(Response::ok(&cluster(call, &call.view().state)))
+    Ok(Response::ok(&cluster(&call.cx, &call.view().state)))
 }
 
 /// Describes the cluster after a change, which a follower may not have applied yet. The change has succeeded, so this
@@ -176,18 +177,18 @@ async fn changed_cluster(call: &Call, earlier: &View) -> Response {
     let now = Instant::now();
     let patience = MAX_CATCH_UP_TIME.min(call.head.deadline.saturating_duration_since(now) / 2);
     let current = call.cx.replica.view(Consistency::Linearizable, now + patience).await;
-    Response::ok(&cluster(call, &current.as_ref().unwrap_or(earlier).state))
+    Response::ok(&cluster(&call.cx, &current.as_ref().unwrap_or(earlier).state))
 }
 
 /// Builds the cluster response. Everything comes from one state, including the position and digest, except the status of
 /// the members, which is this node's current knowledge.
-pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
-    let status = call.cx.replica.status();
+pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
+    let status = cx.replica.status();
     let ancestor = |old: &Ancestor| schema::Ancestor { cluster_id: old.cluster_id.to_string(), seq: old.seq };
     schema::Cluster {
         cluster_id: state.cluster_id.to_string(),
         name: state.cluster_name.to_string(),
-        site: call.cx.site().map(|site| hex(&site)),
+        site: cx.site().map(|site| hex(&site)),
         node: status.node,
         leader: status.leader,
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
