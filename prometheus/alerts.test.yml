@@ -10,6 +10,98 @@ evaluation_interval: 1m
 # Without this the groups run in random order and the annotations are one step off now and then.
 group_eval_order: [quartermaster.recording, quartermaster.licensing, quartermaster.cluster, quartermaster.storage, quartermaster.api]
 tests:
+  # Warnings without an alert of their own.
+  - name: each fault gives one alert, also for a kind that is newer than the rules
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x20' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web",owner="web-team"}', values: '1x20' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="all_slaves_silent",name="web",topic="pool"}', values: '1x20' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n2",kind="all_slaves_silent",name="web",topic="pool"}', values: '1x20' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="pool_entry_unmatched",name="db",topic="pool"}', values: '1x20' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="seat_backlog",name="web",topic="seats"}', values: '1x20' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n2",kind="name_lookup",name="n2",topic="cluster"}', values: '1x20' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="future_kind",name="",topic="cluster"}', values: '1x20' }
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: NeedsAttention
+      - eval_time: 16m
+        alertname: NeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: all_slaves_silent, name: web, topic: pool, owner: web-team }
+            exp_annotations:
+              summary: "Pool web needs attention: all_slaves_silent"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: pool_entry_unmatched, name: db, topic: pool }
+            exp_annotations:
+              summary: "Pool db needs attention: pool_entry_unmatched"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: seat_backlog, name: web, topic: seats }
+            exp_annotations:
+              summary: "Seat type web needs attention: seat_backlog"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: name_lookup, name: n2, topic: cluster }
+            exp_annotations:
+              summary: "Node n2 needs attention: name_lookup"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: future_kind, topic: cluster }
+            exp_annotations:
+              summary: "The cluster needs attention: future_kind"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+  - name: a resting office, a stopped node and a brief fault need no attention
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x30' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="all_slaves_silent",name="",topic="slave"}', values: '1x30' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="node_down",name="n2",topic="cluster"}', values: '1x30' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="broken_link",name="",topic="cluster"}', values: '1x13 stale' }
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: NeedsAttention
+      - eval_time: 20m
+        alertname: NeedsAttention
+      - eval_time: 30m
+        alertname: NeedsAttention
+  - name: an outage neither ends an alert nor drops its owner
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x19 stale _x4 1x10 1x15' }
+      - { series: 'quartermaster_pool_info{job="quartermaster",cluster="c1",instance="n1",stack="enterprise",pool="web",owner="web-team"}', values: '1x19 stale _x4 1x10 1x15' }
+      - { series: 'quartermaster_attention{job="quartermaster",cluster="c1",instance="n1",kind="all_slaves_silent",name="web",topic="pool"}', values: '1x19 stale _x4 1x10 stale' }
+    alert_rule_test:
+      - eval_time: 22m
+        alertname: NeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: all_slaves_silent, name: web, topic: pool, owner: web-team }
+            exp_annotations:
+              summary: "Pool web needs attention: all_slaves_silent"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+      - eval_time: 26m
+        alertname: NeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: all_slaves_silent, name: web, topic: pool, owner: web-team }
+            exp_annotations:
+              summary: "Pool web needs attention: all_slaves_silent"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+      - eval_time: 43m
+        alertname: NeedsAttention
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: all_slaves_silent, name: web, topic: pool, owner: web-team }
+            exp_annotations:
+              summary: "Pool web needs attention: all_slaves_silent"
+              description: "What each kind means, and how to mute it: docs/reference/attention.md"
+              runbook_url: docs/reference/alerts.md#needsattention
+      - eval_time: 47m
+        alertname: NeedsAttention
+
   # Licenses and usage.
   # Time starts at 0 in these tests, so the timestamp is also the time left at the start.
   # Keep the windows short: samples go stale after 5 minutes and every minute is evaluated.

@@ -60,11 +60,45 @@ groups:
         expr: max by (job, cluster, namespace, service, source) (quartermaster_source_unlicensed and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) == 1
       - record: quartermaster:sources:in_violation
         expr: max by (job, cluster, namespace, service, source) (quartermaster_source_violation and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) == 1
+      # The warnings and problems that no other alert reports. This lists the excluded kinds, so that a new one is included.
+      # The silence of a whole cluster is left out too, because an office that rests has it every weekend.
+      - record: quartermaster:attention:uncovered
+        expr: >-
+          group by (job, cluster, namespace, service, kind, name, topic) (
+            quartermaster_attention{kind!~"agent_problem|backup_old|certificates_ending|disk_nearly_full|license_expired|license_expiring|license_window|limit_exceeded|missing_data|no_backup|no_majority|no_seat_free|node_behind|node_damaged|node_down|node_not_working|node_overloaded|node_rejected|node_removed|orphan_slave|pool_gate_closed|pool_over_quota|pool_runs_out|pool_violated_slave_count|pool_warning_count|provider_unavailable|seats_paused|slave_silent|source_failing|source_last_warning|source_license_expired|source_license_expiring|source_message|source_over_limit|source_runs_out|source_silent|source_unlicensed|source_violation|stack_over_quota|stack_runs_out|state_differs|time_not_set|token_expiring|two_voters|unlisted_without_quota|violation_ahead"}
+            unless quartermaster_attention{kind="all_slaves_silent",topic="slave"})
       - record: quartermaster:http_errors:ratio5m
         expr: sum by (job, cluster, namespace, service, dialect) (rate(quartermaster_http_requests_total{code=~"5.."}[5m])) / (sum by (job, cluster, namespace, service, dialect) (rate(quartermaster_http_requests_total[5m])) > 0)
 
   - name: quartermaster.licensing
     rules:
+      # Alerts: any other warning
+      # The first part adds the owner of a pool. The second keeps a firing alert for ten minutes after its item was last seen,
+      # because an election or the restart of a node can hide an item whose fault remains.
+      - alert: NeedsAttention
+        expr: >-
+          quartermaster:attention:uncovered
+          * on (job, cluster, namespace, service, name, topic) group_left (owner)
+          (topk by (job, cluster, namespace, service, name, topic) (1, label_replace(label_replace(quartermaster:pool_owner:info, "name", "$1", "pool", "(.*)"), "topic", "pool", "", ""))
+            or on (job, cluster, namespace, service, name, topic) group by (job, cluster, namespace, service, name, topic) (quartermaster:attention:uncovered))
+          or on (job, cluster, namespace, service, kind, name, topic)
+          (group by (job, cluster, namespace, service, kind, name, topic, owner) (ALERTS{alertname="NeedsAttention",alertstate="firing"})
+            and on (job, cluster, namespace, service, kind, name, topic) max_over_time(quartermaster:attention:uncovered[10m]))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            {{ if not $labels.name }}The cluster{{ else if eq $labels.topic "cluster" }}Node {{ $labels.name }}{{ else if eq $labels.topic "seats" }}Seat type {{ $labels.name }}{{ else }}{{ $labels.topic | title }} {{ $labels.name }}{{ end }}
+            needs attention: {{ $labels.kind }}
+          description: 'What each kind means, and how to mute it: {{ or $externalLabels.manual "docs" }}/reference/attention.md'
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#needsattention'
+          runbook_text: |
+            The cluster lists a [warning or problem](attention.md) that has no alert of its own. To see its details and its next
+            step, run:
+
+                quartermaster status --all
+
+            For an item about the nodes, ask the leader. This alert ends about ten minutes after its cause.
       # Alerts: licenses and usage
       - alert: LicenseExpiresSoon
         expr: quartermaster:license_time_left:seconds < 30 * 86400 and quartermaster:license_time_left:seconds >= 7 * 86400

@@ -41,10 +41,16 @@ class Case:
         totals = {minute: sum(value_at(changes, minute) or 0 for changes in hosts.values()) for minute in self.scrapes()}
         self.put("quartermaster_slaves", totals, state="silent")
 
-    def stop(self, node: str, minute: int) -> None:
+    def attention(self, kind: str, name: str, topic: str, changes: Changes) -> None:
+        for node in NODES:
+            self.put("quartermaster_attention", changes, node, kind=kind, name=name, topic=topic)
+
+    def stop(self, node: str, minute: int, until: int | None = None) -> None:
         for name, changes in self.metrics.items():
             if f'instance="{node}"' in name:
-                self.metrics[name] = {**changes, minute: 0 if name.startswith("up{") else None}
+                before = {since: value for since, value in changes.items() if since < minute}
+                after = {} if until is None else {later: value_at(changes, later) for later in range(until, self.minutes + 1)}
+                self.metrics[name] = {**before, minute: 0 if name.startswith("up{") else None, **after}
 
     def scrapes(self) -> range:
         return range(0, self.minutes + 1, self.step)
@@ -130,6 +136,24 @@ def silent_fleet() -> Case:
     return case
 
 
+def quiet_pools() -> Case:
+    case = Case("teams", "The pods of pool batch stop. At minute 10, a host misses pool web by its spelling until 35.", 55)
+    case.put("quartermaster_pool_info", {0: 1}, stack="enterprise", pool="batch", owner="batch-team")
+    case.attention("all_slaves_silent", "batch", "pool", {0: 1})
+    case.attention("pool_entry_unmatched", "web", "pool", {10: 1, 35: None})
+    return case
+
+
+def failing_backups() -> Case:
+    case = Case("backups", "Backups keep failing. No node has a leader at minute 25, and n1 is down from then until 29.", 60)
+    case.attention("backup_failed", "", "cluster", {0: 1, 25: None, 26: 1})
+    case.attention("node_down", "n1", "cluster", {26: 1, 29: None})
+    for node in NODES:
+        case.put("quartermaster_raft_has_leader", {0: 1, 25: 0, 26: 1}, node)
+    case.stop("n1", 25, until=29)
+    return case
+
+
 def all_cases() -> list[Case]:
     return [
         returning_fault(),
@@ -142,4 +166,6 @@ def all_cases() -> list[Case]:
         leaving_hosts(),
         spreading_failure(),
         silent_fleet(),
+        quiet_pools(),
+        failing_backups(),
     ]

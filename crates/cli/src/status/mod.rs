@@ -51,7 +51,8 @@ pub(super) struct Status {
     /// Print a summary line and what needs attention, with the exit codes of a Nagios or Icinga plugin
     #[arg(long)]
     pub(super) check: bool,
-    /// Leave items out of the check, by the kind and name that -o json prints. Can be repeated
+    /// Leave items out of the check, by the kind and name that -o json prints. Can be repeated. The kinds are listed in
+    /// docs/reference/attention.md
     #[arg(long, value_name = "KIND[:NAME]", requires = "check", value_parser = check::Selector::parse)]
     pub(super) ignore: Vec<check::Selector>,
     /// Print the check only if its result differs from the one that it saved in this file, as for cron

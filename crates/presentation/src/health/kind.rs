@@ -18,6 +18,12 @@ pub struct Kind {
     pub forecast: Option<ForecastKind>,
     /// True if the next step contains a name that a user has chosen. All other steps are fixed sentences.
     pub has_name_in_step: bool,
+    /// The alerts that ordinarily report the same fault before it does harm. Without any, NeedsAttention reports it.
+    pub alerts: &'static [&'static str],
+    /// How the alert differs from the item, for the manual; empty if it does not.
+    pub when: &'static str,
+    /// True if a viewer does not see the items, so that they have no metric.
+    pub is_private: bool,
     summary: Summary,
 }
 
@@ -68,8 +74,18 @@ impl Kind {
 impl Kind {
     pub(super) const fn new(name: &'static str, levels: &'static [Severity], meaning: &'static str) -> Kind {
         let step = "resolve the listed ones to see the others";
-        let summary = Summary { text: "more problems of this kind: #", step, command: "" };
-        Kind { name, levels, meaning, impact: Impact::Later, forecast: None, has_name_in_step: false, summary }
+        Kind {
+            name,
+            levels,
+            meaning,
+            impact: Impact::Later,
+            forecast: None,
+            has_name_in_step: false,
+            alerts: &[],
+            when: "",
+            is_private: false,
+            summary: Summary { text: "more problems of this kind: #", step, command: "" },
+        }
     }
 
     pub(super) const fn impact(self, impact: Impact) -> Kind {
@@ -82,6 +98,18 @@ impl Kind {
 
     pub(super) const fn with_name_in_step(self) -> Kind {
         Kind { has_name_in_step: true, ..self }
+    }
+
+    pub(super) const fn alerts(self, alerts: &'static [&'static str]) -> Kind {
+        Kind { alerts, ..self }
+    }
+
+    pub(super) const fn when(self, when: &'static str) -> Kind {
+        Kind { when, ..self }
+    }
+
+    pub(super) const fn private(self) -> Kind {
+        Kind { is_private: true, ..self }
     }
 
     /// Sets the text of the summary.

@@ -40,16 +40,19 @@ kinds! {
         LICENSE_EXPIRING = Kind::new("license_expiring", WARNING,
             "A license expires within 30 days, which lowers an amount")
             .repeats(ForecastKind::License)
-            .rest("more licenses that expire soon: #");
+            .rest("more licenses that expire soon: #")
+            .alerts(&["LicenseExpiresSoon", "LicenseExpiresVerySoon"]);
         LICENSE_EXPIRED = Kind::new("license_expired", PROBLEM_OR_NOTE,
             "A license has expired, and nothing replaces it in full")
-            .rest("more expired licenses: #");
+            .rest("more expired licenses: #")
+            .alerts(&["LicenseExpired"]);
         LICENSE_UNTRUSTED = Kind::new("license_untrusted", WARNING,
             "A license grants nothing, because its key is no longer trusted")
             .rest("more licenses whose key is no longer trusted: #")
             .listed_by("list the licenses", "license list");
         LIMIT_EXCEEDED = Kind::new("limit_exceeded", WARNING, "More is in use than the licenses allow")
-            .rest("more exceeded limits: #");
+            .rest("more exceeded limits: #")
+            .alerts(&["LimitExceeded"]);
         LICENSE_NOTICE = Kind::new("license_notice", NOTE, "A license has a message from its issuer");
         FORECAST = Kind::new("forecast", NOTE, "Something will run out within 90 days. Only `status` adds these notes");
     }
@@ -58,39 +61,52 @@ kinds! {
         STACK_OVER_QUOTA = Kind::new("stack_over_quota", WARNING,
             "A stack is over its quota today, or was on its latest reported day")
             .impact(Today)
-            .rest("more stacks over their quota: #");
+            .rest("more stacks over their quota: #")
+            .alerts(&["StackOverQuota", "QuotaWasExceeded"]);
         STACK_RUNS_OUT = Kind::new("stack_runs_out", WARNING_OR_NOTE, "A stack will use up its quota today")
             .impact(Today)
             .repeats(ForecastKind::Stack)
             .rest("more stacks that will use up their quota today: #")
-            .listed_by("list the stacks", "stack list");
+            .listed_by("list the stacks", "stack list")
+            .alerts(&["StackNearQuota"])
+            .when("once 90% is used");
         POOL_OVER_QUOTA = Kind::new("pool_over_quota", WARNING,
             "A pool is over its quota today, or was on its latest reported day")
             .impact(Today)
-            .rest("more pools over their quota: #");
+            .rest("more pools over their quota: #")
+            .alerts(&["PoolOverQuota", "QuotaWasExceeded"]);
         POOL_RUNS_OUT = Kind::new("pool_runs_out", WARNING_OR_NOTE, "A pool will use up its quota today")
             .impact(Today)
             .repeats(ForecastKind::Pool)
             .rest("more pools that will use up their quota today: #")
-            .listed_by("list the fullest pools", "pool list --sort fullest");
+            .listed_by("list the fullest pools", "pool list --sort fullest")
+            .alerts(&["PoolGateNear", "PoolOverQuota"])
+            .when("without a gate, only once the pool is over");
         POOL_GATE_CLOSED = Kind::new("pool_gate_closed", WARNING,
             "A pool has spent its budget, and its logs are being diverted")
             .impact(Blocking(0))
-            .rest("more pools with a closed gate: #");
+            .rest("more pools with a closed gate: #")
+            .alerts(&["PoolGateClosed"]);
         POOL_WARNING_COUNT = Kind::new("pool_warning_count", WARNING_OR_NOTE,
             "A pool's slaves have warnings for days over quota")
-            .rest("more pools with warnings: #");
+            .rest("more pools with warnings: #")
+            .alerts(&["PoolWarningsNearLimit"]);
         VIOLATION_AHEAD = Kind::new("violation_ahead", WARNING_OR_NOTE, "A pool is heading for a violation")
             .repeats(ForecastKind::Warnings)
             .rest("more pools that are heading for a violation: #")
-            .listed_by("list the pools by their warnings", "pool list --sort warnings");
+            .listed_by("list the pools by their warnings", "pool list --sort warnings")
+            .alerts(&["PoolWarningsNearLimit"])
+            .when("only once the violation is one warning away");
         POOL_VIOLATED_SLAVE_COUNT = Kind::new("pool_violated_slave_count", PROBLEM, "A pool has slaves in violation")
-            .rest("more pools with slaves in violation: #");
+            .rest("more pools with slaves in violation: #")
+            .alerts(&["PoolInViolation"]);
         LICENSE_WINDOW = Kind::new("license_window", WARNING,
-            "A pool was over its quota on a past day. Only a node of 0.1 causes this item");
+            "A pool was over its quota on a past day. Only a node of 0.1 causes this item")
+            .alerts(&["PoolWarningsNearLimit"]);
         UNLISTED_WITHOUT_QUOTA = Kind::new("unlisted_without_quota", WARNING,
             "The slaves that no pool lists use a stack without quota, while another stack has some")
-            .with_name_in_step();
+            .with_name_in_step()
+            .alerts(&["StackOverQuota"]);
         POOL_ENTRY_UNMATCHED = Kind::new("pool_entry_unmatched", WARNING,
             "A pool lists a slave by its label or in another spelling, so the slave is billed elsewhere")
             .rest("more slaves that a pool lists only by label or in another spelling: #")
@@ -104,12 +120,16 @@ kinds! {
         ALL_SLAVES_SILENT = Kind::new("all_slaves_silent", WARNING_OR_NOTE,
             "All slaves of a pool have stopped reporting or, without a name, those of the whole cluster")
             .rest("more pools whose slaves have stopped reporting: #")
-            .listed_by("list the silent slaves", "slave list --state silent");
-        SLAVE_SILENT = Kind::new("slave_silent", NOTE, "A slave has recently stopped reporting");
+            .listed_by("list the silent slaves", "slave list --state silent")
+            .when("only for a pool, because a whole site may rest");
+        SLAVE_SILENT = Kind::new("slave_silent", NOTE, "A slave has recently stopped reporting")
+            .alerts(&["SlavesSilent"]);
         MISSING_DATA = Kind::new("missing_data", WARNING_OR_NOTE, "Some of a slave's usage is missing, or may be")
-            .rest("more slaves that may lack data: #");
+            .rest("more slaves that may lack data: #")
+            .alerts(&["UsageDataMissing"]);
         ORPHAN_SLAVE = Kind::new("orphan_slave", WARNING, "A slave is in no pool")
-            .rest("more slaves without a pool: #");
+            .rest("more slaves without a pool: #")
+            .alerts(&["SlavesOrphaned"]);
         HOST_NAME_MISMATCH = Kind::new("host_name_mismatch", WARNING,
             "A pool lists a host whose agent reports under another id, so the host is billed elsewhere")
             .with_name_in_step()
@@ -118,7 +138,8 @@ kinds! {
         AGENT_PROBLEM = Kind::new("agent_problem", WARNING,
             "An agent with counters or a gate is failing, or has stopped checking in")
             .rest("more problems of agents: #")
-            .listed_by("see all agents", "agent list");
+            .listed_by("see all agents", "agent list")
+            .alerts(&["AgentFailing", "AgentSilent"]);
         OLD_AGENTS = Kind::new("old_agents", NOTE, "An agent is too old to follow the settings of a pool's gate");
     }
 
@@ -128,7 +149,8 @@ kinds! {
             .impact(Blocking(5))
             .repeats(ForecastKind::Seats)
             .rest("more seat types without an available seat: #")
-            .listed_by("list the seat types", "seat list");
+            .listed_by("list the seat types", "seat list")
+            .alerts(&["SeatsNearlyGone"]);
         SEATS_RUN_OUT = Kind::new("seats_run_out", NOTE, "The demand for a seat type is growing towards its limit")
             .repeats(ForecastKind::Seats)
             .rest("more seat types that will run out: #")
@@ -137,7 +159,8 @@ kinds! {
             "A bound seat type grants no seats, because its server has not been read, or all seats are spare")
             .impact(Blocking(1))
             .rest("more seat types that grant no seats: #")
-            .listed_by("list the seat types", "seat list");
+            .listed_by("list the seat types", "seat list")
+            .alerts(&["SeatReadingStale", "SeatsNearlyGone"]);
         SEAT_QUEUE_BLOCKED = Kind::new("seat_queue_blocked", WARNING,
             "Free seats stay idle behind a large job, until holders outside the queue return theirs")
             .impact(Blocking(2))
@@ -160,57 +183,84 @@ kinds! {
 
     "Sources" {
         SOURCE_LICENSE_EXPIRING = source("source_license_expiring", WARNING,
-            "A source's license expires within 30 days");
-        SOURCE_LICENSE_EXPIRED = source("source_license_expired", PROBLEM, "A source's license has expired");
-        SOURCE_UNLICENSED = source("source_unlicensed", PROBLEM, "A source has no valid license");
-        SOURCE_VIOLATION = source("source_violation", PROBLEM, "A source is in violation of its license");
+            "A source's license expires within 30 days")
+            .alerts(&["SourceLicenseExpiresSoon"]);
+        SOURCE_LICENSE_EXPIRED = source("source_license_expired", PROBLEM, "A source's license has expired")
+            .alerts(&["SourceLicenseExpired"]);
+        SOURCE_UNLICENSED = source("source_unlicensed", PROBLEM, "A source has no valid license")
+            .alerts(&["SourceUnlicensed"]);
+        SOURCE_VIOLATION = source("source_violation", PROBLEM, "A source is in violation of its license")
+            .alerts(&["SourceInViolation"]);
         SOURCE_LAST_WARNING = source("source_last_warning", WARNING, "One more warning will put a source in violation")
-            .impact(Today);
+            .impact(Today)
+            .alerts(&["SourceWarningsNearLimit"]);
         SOURCE_WARNINGS = source("source_warnings", NOTE, "A source has warnings, with room for more");
         SOURCE_OVER_LIMIT = source("source_over_limit", WARNING,
             "A source, or a license that several share, is over its limit")
-            .impact(Today);
+            .impact(Today)
+            .alerts(&["SourceOverLimit", "SourceSharedLicenseOverLimit", "SourceEstimateOverLimit"]);
         SOURCE_RUNS_OUT = source("source_runs_out", WARNING, "A source has used 90% of today's quota")
-            .impact(Today);
+            .impact(Today)
+            .alerts(&["SourceNearLimit"]);
         SOURCE_NEAR_LIMIT = source("source_near_limit", NOTE, "A source is at 90% of a limit that is not daily");
-        SOURCE_MESSAGE = source("source_message", WARNING, "A source has a message of its own that needs attention");
+        SOURCE_MESSAGE = source("source_message", WARNING, "A source has a message of its own that needs attention")
+            .alerts(&["SourceNeedsAttention"]);
         SOURCE_COUNTER_FELL = source("source_counter_fell", NOTE,
             "A source's daily counter fell before the end of its day, so its time zone may be wrong");
-        SOURCE_FAILING = source("source_failing", WARNING, "The agent cannot read a source");
-        SOURCE_SILENT = source("source_silent", WARNING, "No agent has sent a reading of a source");
+        SOURCE_FAILING = source("source_failing", WARNING, "The agent cannot read a source")
+            .alerts(&["SourceNotRead"]);
+        SOURCE_SILENT = source("source_silent", WARNING, "No agent has sent a reading of a source")
+            .alerts(&["SourceNotRead"]);
     }
 
     "Accounts" {
-        TOKEN_EXPIRING = Kind::new("token_expiring", WARNING, "An API token that is in use expires within 30 days");
+        TOKEN_EXPIRING = Kind::new("token_expiring", WARNING, "An API token that is in use expires within 30 days")
+            .alerts(&["TokenExpiresSoon"]);
         ACCOUNT_LIMITED = Kind::new("account_limited", WARNING, "A user has reached a daily limit")
             .rest("more users who reached a daily limit: #")
             .listed_by("see the journal", "journal tail");
         BROAD_TRUST_RULE = Kind::new("broad_trust_rule", WARNING, "A trust rule may admit the jobs of strangers")
-            .rest("more trust rules that may admit strangers: #");
+            .rest("more trust rules that may admit strangers: #")
+            .private();
         PROVIDER_UNAVAILABLE = Kind::new("provider_unavailable", WARNING,
             "The responding node cannot use an OpenID Connect provider")
-            .rest("more providers that this node cannot use: #");
+            .rest("more providers that this node cannot use: #")
+            .alerts(&["OidcProviderDown"]);
     }
 
     "Nodes" {
-        NO_MAJORITY = Kind::new("no_majority", PROBLEM, "The cluster has no leader, and accepts no writes");
-        NODE_DOWN = Kind::new("node_down", PROBLEM, "A node is down, or does not respond");
-        NODE_NOT_WORKING = Kind::new("node_not_working", PROBLEM, "A node responds, but accepts no writes");
-        NODE_BEHIND = Kind::new("node_behind", PROBLEM, "A node lags far behind the others");
-        NODE_DAMAGED = Kind::new("node_damaged", PROBLEM, "A node has damaged files");
+        NO_MAJORITY = Kind::new("no_majority", PROBLEM, "The cluster has no leader, and accepts no writes")
+            .alerts(&["NoLeader", "InsufficientMembers"]);
+        NODE_DOWN = Kind::new("node_down", PROBLEM, "A node is down, or does not respond")
+            .alerts(&["MemberDown", "MemberNotReady"]);
+        NODE_NOT_WORKING = Kind::new("node_not_working", PROBLEM, "A node responds, but accepts no writes")
+            .alerts(&["MemberNotReady", "DiskHangs"]);
+        NODE_BEHIND = Kind::new("node_behind", PROBLEM, "A node lags far behind the others")
+            .alerts(&["FollowerLagging"]);
+        NODE_DAMAGED = Kind::new("node_damaged", PROBLEM, "A node has damaged files")
+            .alerts(&["FilesDamaged"]);
         NODE_REJECTED = Kind::new("node_rejected", PROBLEM,
-            "The others reject a node, such as after its disk was rolled back");
-        NODE_REMOVED = Kind::new("node_removed", PROBLEM, "The responding node is no longer a member");
-        STATE_DIFFERS = Kind::new("state_differs", PROBLEM, "A node's state differs from that of the responding node");
-        TIME_NOT_SET = Kind::new("time_not_set", PROBLEM, "Cluster time is far from the nodes' clocks");
-        NODE_OVERLOADED = Kind::new("node_overloaded", WARNING, "A node turns away some requests");
-        BROKEN_LINK = Kind::new("broken_link", WARNING, "Two voters work, but cannot reach each other");
+            "The others reject a node, such as after its disk was rolled back")
+            .alerts(&["MemberDown", "MemberNotReady", "StatesDiffer"]);
+        NODE_REMOVED = Kind::new("node_removed", PROBLEM, "The responding node is no longer a member")
+            .alerts(&["MemberNotReady"]);
+        STATE_DIFFERS = Kind::new("state_differs", PROBLEM, "A node's state differs from that of the responding node")
+            .alerts(&["StatesDiffer"]);
+        TIME_NOT_SET = Kind::new("time_not_set", PROBLEM, "Cluster time is far from the nodes' clocks")
+            .alerts(&["ClusterTimeWrong"]);
+        NODE_OVERLOADED = Kind::new("node_overloaded", WARNING, "A node turns away some requests")
+            .alerts(&["NodeOverloaded"]);
+        BROKEN_LINK = Kind::new("broken_link", WARNING,
+            "Two voters work, but cannot reach each other. Ask the leader, since each of them lists the other as down");
         NAME_LOOKUP = Kind::new("name_lookup", WARNING, "A node cannot reliably resolve the host name of another");
-        TWO_VOTERS = Kind::new("two_voters", WARNING, "The cluster has two voters, and so tolerates no failure");
+        TWO_VOTERS = Kind::new("two_voters", WARNING, "The cluster has two voters, and so tolerates no failure")
+            .alerts(&["NoFaultToleranceLeft"]);
         SHARED_MACHINE = Kind::new("shared_machine", WARNING,
             "So many voters share a machine that its failure would stop the cluster");
         CERTIFICATES_ENDING = Kind::new("certificates_ending", WARNING,
-            "A node's certificates expire within 30 days, or have expired");
+            "A node's certificates expire within 30 days, or have expired")
+            .alerts(&["CertificateExpiresSoon"])
+            .when("only in the last 14 days");
         CERTIFICATES_UNUSABLE = Kind::new("certificates_unusable", WARNING, "A node cannot use its certificate files");
         CERTIFICATES_DISTRUSTED = Kind::new("certificates_distrusted", WARNING,
             "Other nodes would reject a node's next connection");
@@ -220,15 +270,18 @@ kinds! {
     }
 
     "Disks and backups" {
-        DISK_NEARLY_FULL = Kind::new("disk_nearly_full", WARNING, "A node's disk has less than 10% or 1 GiB free");
+        DISK_NEARLY_FULL = Kind::new("disk_nearly_full", WARNING, "A node's disk has less than 10% or 1 GiB free")
+            .alerts(&["DiskFillsUp"]);
         DISK_FILLS_UP = Kind::new("disk_fills_up", WARNING, "A node's disk is too small for the retention period");
         MERGES_SKIPPED = Kind::new("merges_skipped", WARNING, "A node lacks the disk space to compact its journal");
         DROPPED_FOR_ROOM = Kind::new("dropped_for_room", WARNING_OR_NOTE,
             "Usage records were dropped early because a disk was nearly full");
         SHORT_PAST = Kind::new("short_past", NOTE,
             "A node keeps fewer days of history than configured, because of the size limit");
-        NO_BACKUP = Kind::new("no_backup", WARNING, "No backup has been created yet");
-        BACKUP_OLD = Kind::new("backup_old", WARNING, "The last verified backup is too old");
+        NO_BACKUP = Kind::new("no_backup", WARNING, "No backup has been created yet")
+            .alerts(&["BackupTooOld"]);
+        BACKUP_OLD = Kind::new("backup_old", WARNING, "The last verified backup is too old")
+            .alerts(&["BackupTooOld"]);
         BACKUP_FAILED = Kind::new("backup_failed", WARNING, "The last backup has failed");
         NO_BACKUP_FOLDER = Kind::new("no_backup_folder", WARNING,
             "Backups are scheduled, but no node has a `backup_folder`");

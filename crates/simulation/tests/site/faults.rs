@@ -11,7 +11,7 @@ use crate::site::Site;
 
 type Phase = (&'static str, fn(&mut Site));
 
-pub(crate) const ALL: [Phase; 15] = [
+pub(crate) const ALL: [Phase; 18] = [
     ("hosts are retired without notice", retired_hosts),
     ("an agent is stopped", stopped_agent),
     ("a pod leaves without retiring", pods_that_do_not_retire),
@@ -27,6 +27,9 @@ pub(crate) const ALL: [Phase; 15] = [
     ("usage logs are rotated away", lost_usage_logs),
     ("a Nuix login is denied", denied_login),
     ("a job gives up waiting", abandoned_wait),
+    ("a team's pods stop", stopped_pods),
+    ("a host misses its pool by its spelling", misspelled_host),
+    ("the nodes' backups fail in turn", failing_backups),
 ];
 
 /// These hosts stay silent during all other faults. They share a pool with `web-server`, and sort before it.
@@ -35,6 +38,9 @@ fn retired_hosts(site: &mut Site) {
     site.cluster.run(Command::ReportUsage { reports: reports.into() });
     site.pass(30);
 }
+
+/// The pool of the counter has no other slave. It alerts too after eight days, or after one if it was used all last week.
+const SILENT_SHOP: &str = "NeedsAttention all_slaves_silent:shop";
 
 fn stopped_agent(site: &mut Site) {
     site.host("web-server").stop_agent();
@@ -99,10 +105,10 @@ fn misspelled_path(site: &mut Site) {
     host.start_agent();
 }
 
-fn break_counter(site: &mut Site, hours: u64) {
+fn break_counter(site: &mut Site, hours: u64, other_alerts: &[&str]) {
     site.host("relay").machine.shipper.borrow_mut().is_reachable = false;
     site.pass(hours);
-    site.expect_firing(&["AgentFailing relay", "UsageDataMissing shop@relay"]);
+    site.expect_firing(&[&["AgentFailing relay", "UsageDataMissing shop@relay"], other_alerts].concat());
     site.expect_status_to_name("relay");
     site.expect_missing(&["shop@relay shop unreadable"]);
 }
@@ -122,13 +128,13 @@ fn settle_gap(site: &mut Site, slave: &str, pool: &str) {
 }
 
 fn failing_counter(site: &mut Site) {
-    break_counter(site, 11 * 24);
+    break_counter(site, 11 * 24, &[SILENT_SHOP]);
     site.host("relay").machine.shipper.borrow_mut().is_reachable = true;
     site.pass(1);
 }
 
 fn failing_counter_that_restarts(site: &mut Site) {
-    break_counter(site, 48);
+    break_counter(site, 48, &[]);
     site.host("relay").machine.restart_shipper();
     expect_counter_gap(site);
 }
@@ -163,7 +169,7 @@ fn renamed_metric(site: &mut Site) {
 fn stopped_counter_agent(site: &mut Site) {
     site.host("relay").stop_agent();
     site.pass(11 * 24);
-    site.expect_firing(&["AgentSilent relay"]);
+    site.expect_firing(&["AgentSilent relay", SILENT_SHOP]);
     site.expect_status_to_name("relay");
     site.expect_missing(&["shop@relay shop silent"]);
     site.host("relay").start_agent();
@@ -183,7 +189,7 @@ fn servers_are_off(site: &mut Site) {
     site.host("relay").shut_down();
     site.host("master").shut_down();
     site.pass(60);
-    site.expect_firing(&["AgentSilent relay", "SlavesSilent idx-busy"]);
+    site.expect_firing(&["AgentSilent relay", "SlavesSilent idx-busy", "NeedsAttention all_slaves_silent:idx"]);
     site.expect_missing(&["idx-busy idx silent", "shop@relay shop silent"]);
     site.host("relay").boot();
     site.host("master").boot();
@@ -235,4 +241,43 @@ fn abandoned_wait(site: &mut Site) {
         let entry = site.ask("POST sessions", json!({"type": "review", "queue": true}));
         site.ask(&format!("DELETE sessions/{}", entry["seat"]), Value::Null);
     });
+}
+
+/// Each pod retires properly, so no slave is silent.
+fn stopped_pods(site: &mut Site) {
+    site.ask("POST pools", json!({"name": "batch", "stack": "enterprise", "quota": "1GB", "slaves": ["batch-*"]}));
+    for day in 0..8 {
+        let name = format!("batch-{day}");
+        let pod = site.add_host(&name, Input::File);
+        pod.settings["ephemeral"] = json!(true);
+        pod.start_agent();
+        site.pass(24);
+        site.host(&name).shut_down();
+    }
+    site.expect_firing(&[]);
+
+    site.pass(27);
+    site.expect_firing(&["NeedsAttention all_slaves_silent:batch"]);
+    site.expect_status_to_name("batch");
+    site.ask("DELETE pools/batch", Value::Null);
+}
+
+fn misspelled_host(site: &mut Site) {
+    site.ask("POST pools", json!({"name": "db", "stack": "enterprise", "quota": "1GB", "slaves": ["db-1"]}));
+    site.add_host("DB-1.example.com", Input::File).start_agent();
+    site.expect_firing(&["NeedsAttention pool_entry_unmatched:db"]);
+    site.expect_status_to_name("DB-1.example.com");
+    site.ask("POST pools/db/slaves", json!({"slaves": ["DB-1.example.com"]}));
+}
+
+/// No failure lasts long enough alone, so the alert only fires because they are one fault.
+fn failing_backups(site: &mut Site) {
+    for node in [1, 2, 3, 1, 2, 3] {
+        site.step(5 * 60_000);
+        site.end_backup(node, "disk full");
+        site.scrape();
+    }
+    site.expect_alerts("firing", &["NeedsAttention backup_failed:"]);
+    site.expect_status_to_name("disk full");
+    site.back_up();
 }

@@ -63,18 +63,22 @@ impl Prometheus {
     }
 
     /// Compares the alerts that were in one of these states since the last check with `expected`, whose entries are an
-    /// alert's name and its object. Returns promtool's output if they differ.
+    /// alert's name and its object, which is `KIND:NAME` for NeedsAttention. Returns promtool's output if they differ.
     pub(crate) fn check(&mut self, states: &str, expected: &[&str]) -> Option<String> {
         let step = self.scrapes[1].0 - self.scrapes[0].0;
         let end = step * (self.scrapes.len() as u64 - 1);
         let during = |matchers: &str| format!("count_over_time(ALERTS{{{matchers}}}[{}s])", end + 1);
         let alerts = format!("{} unless {}", during(&format!("alertstate=~'{states}'")), during(MUTED));
-        let query =
-            format!("group by (alertname, about) (label_join({alerts}, 'about', '', 'slave', 'host', 'product'))");
+        let objects = "'slave', 'host', 'product', 'name'";
+        let query = format!("group by (alertname, about, kind) (label_join({alerts}, 'about', '', {objects}))");
 
         let sample = |alert: &&str| {
             let (name, about) = alert.split_once(' ').expect("a name and an object");
-            json!({"labels": format!("{{alertname='{name}',about='{about}'}}"), "value": 1})
+            let (kind, about) = about.split_once(':').unwrap_or(("", about));
+            let labels = [("alertname", name), ("about", about), ("kind", kind)].into_iter();
+            let labels =
+                labels.filter(|(_, value)| !value.is_empty()).map(|(label, value)| format!("{label}='{value}'"));
+            json!({"labels": format!("{{{}}}", labels.collect::<Vec<_>>().join(",")), "value": 1})
         };
         let samples: Vec<Value> = expected.iter().map(sample).collect();
         let test = json!({

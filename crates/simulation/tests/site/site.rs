@@ -69,10 +69,14 @@ impl Site {
         self.hosts.get_mut(name).expect("the host exists")
     }
 
-    fn back_up(&self) {
+    pub(crate) fn back_up(&self) {
+        self.end_backup(1, "");
+    }
+
+    pub(crate) fn end_backup(&self, node: u64, error: &str) {
         let now = Moment(self.cluster.now_ms());
         let seq = self.cluster.state().heads.seq;
-        let backup = Backup { node: 1, began: now, ended: now, seq, bytes: 1, error: "".into(), scheduled: false };
+        let backup = Backup { node, began: now, ended: now, seq, bytes: 1, error: error.into(), scheduled: false };
         self.cluster.replica.submit(system(), None, Command::Backup(BackupCommand::End(backup)));
     }
 

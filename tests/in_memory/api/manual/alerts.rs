@@ -19,8 +19,13 @@ fn runbook(rule: &str) -> String {
     assert!(!text.trim().is_empty(), "{name} has no runbook_text");
 
     let severity = value(keys, "severity").expect("the alert has no severity");
-    let delay = value(keys, "for").map_or_else(|| "immediately".to_owned(), |time| format!("after {time}"));
-    format!("### {name}\n\n*Severity: {severity}. Fires {delay}.*\n\n{}", text.trim_end())
+    format!("### {name}\n\n*Severity: {severity}. Fires {}.*\n\n{}", delay(keys), text.trim_end())
+}
+
+/// Says when the alert with this rule fires.
+pub(super) fn delay(rule: &str) -> String {
+    let keys = rule.split("annotations:").next().unwrap_or(rule);
+    value(keys, "for").map_or_else(|| "immediately".to_owned(), |time| format!("after {time}"))
 }
 
 fn value<'a>(rule: &'a str, key: &str) -> Option<&'a str> {

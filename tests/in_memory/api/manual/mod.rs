@@ -11,6 +11,7 @@
 //! `FILE` is a path below `crates/`.
 
 mod alerts;
+mod attention;
 mod commands;
 mod markdown;
 mod metrics;
