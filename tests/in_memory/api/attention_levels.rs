@@ -308,10 +308,14 @@ async fn a_dead_team_stays_named_while_the_whole_office_rests() {
     assert_eq!(silent().await, ["pool web"]);
     estate.run_until(14 * DAY - HOUR);
     assert_eq!(silent().await, ["slave null", "pool web"]);
-    assert!(items_of(&estate, "all_slaves_silent", &["next_step"]).await[0].ends_with("--silent-after 3d`"));
+    assert!(items_of(&estate, "all_slaves_silent", &["next_step"]).await[0].contains("--silent-after 3d`"));
 
     estate.ask(200, "PATCH settings", json!({"silent_after_ms": 3 * DAY})).await;
     assert_eq!(silent().await, ["pool web"]);
+
+    estate.at(14 * DAY + HOUR);
+    assert_eq!(silent().await, ["slave null", "pool web"]);
+    assert!(!items_of(&estate, "all_slaves_silent", &["next_step"]).await[0].contains("weekends"));
 }
 
 #[tokio::test]

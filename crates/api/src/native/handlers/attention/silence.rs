@@ -16,6 +16,9 @@ use crate::native::schema::{AttentionItem, Severity, Topic};
 const LISTED_MS: u64 = 3 * DAY_MS;
 /// How long a silent pool warns. After that it is a note.
 const WARNED_MS: u64 = 35 * DAY_MS;
+/// The longest silence that `IF_RESTING` ends.
+const WEEKEND_MS: u64 = 3 * DAY_MS;
+const IF_RESTING: &str = "if they rest on weekends, run `settings set --silent-after 3d`, which also delays the alert about any silent slave";
 
 /// Returns a warning if metering has stopped altogether, and the pools in which it has. A site that only rests for a
 /// weekend lists no pool, and a dead pool stays listed through that weekend.
@@ -24,7 +27,8 @@ pub(super) fn stopped_metering(state: &State, scope: &Scope<'_>) -> Vec<Attentio
     let age = |since: Moment| duration::rough(state.now.seconds() - since.seconds());
     let site = silence::of_site(state).map(|since| {
         let text = format!("no slave has reported usage for {}", age(since));
-        let step = format!("{step}; if they rest on weekends, run `settings set --silent-after 3d`");
+        let may_be_weekend = state.now <= since.plus_ms(WEEKEND_MS);
+        let step = if may_be_weekend { format!("{step}; {IF_RESTING}") } else { step.to_owned() };
         item(Severity::Warn, Topic::Slave, kinds::ALL_SLAVES_SILENT, text).next(&step, "slave list")
     });
 
