@@ -131,6 +131,21 @@ fn only_a_change_of_the_items_or_their_urgency_is_printed() {
 }
 
 #[test]
+fn a_change_is_printed_with_every_item_and_replaces_a_blank_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("last");
+    fs::write(&file, "\n").unwrap();
+    let item = |number| json!({"severity": "WARN", "topic": "pool", "kind": "pool_over_quota", "text": format!("pool {number} is over"), "next_step": ""});
+    let items = json!({"items": (1..=30).map(item).collect::<Vec<_>>()}).to_string();
+
+    let check = |options: &str| check_mock(Reaction::respond(200, items.clone()), options).exits(1).stdout();
+    let changes = format!("--changes {}", file.display());
+    assert!(!check("").contains("pool 30 is over"));
+    assert!(check(&changes).contains("pool 30 is over"));
+    assert_eq!(check(&changes), "");
+}
+
+#[test]
 fn a_result_that_cannot_be_saved_is_always_printed_and_destroys_no_file() {
     let folder = tempfile::tempdir().unwrap();
     let check = |file: &str| check_mock(Reaction::respond(200, r#"{"items": []}"#), &format!("--changes {file}"));

@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 
 /// How the file begins for each state. So did the file of the script that the manual of 0.11 had for this job.
 const BEGINNINGS: [&str; 4] = [r#"["OK","#, r#"["WARNING","#, r#"["CRITICAL","#, r#"["UNKNOWN","#];
+/// How much more of a file is read than the current result has, so that blank lines cannot hide other content.
+const MAX_EXTRA_BYTES: u64 = 1 << 20;
 
 /// The result of this run, and the file that has that of the previous one.
 pub(super) struct Changes<'a> {
@@ -38,7 +40,9 @@ impl<'a> Changes<'a> {
     /// one more mail.
     pub(super) fn save(&self) -> io::Result<()> {
         let previous = self.previous()?;
-        if !previous.is_empty() && !BEGINNINGS.iter().any(|beginning| previous.starts_with(beginning.as_bytes())) {
+        if !previous.trim_ascii().is_empty()
+            && !BEGINNINGS.iter().any(|beginning| previous.starts_with(beginning.as_bytes()))
+        {
             return Err(io::Error::other("it has other content"));
         }
         fs::write(self.file, &self.current)
@@ -52,7 +56,9 @@ impl<'a> Changes<'a> {
             Err(error) => return Err(error),
             // Opening a pipe would block.
             Ok(metadata) if !metadata.is_file() => return Err(io::Error::other("it is not a regular file")),
-            Ok(_) => drop(File::open(self.file)?.take(self.current.len() as u64 + 1).read_to_end(&mut content)?),
+            Ok(_) => drop(
+                File::open(self.file)?.take(self.current.len() as u64 + MAX_EXTRA_BYTES).read_to_end(&mut content)?,
+            ),
         }
         Ok(content)
     }

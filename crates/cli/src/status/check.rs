@@ -29,7 +29,8 @@ use crate::{ClientOptions, Exit, Failure, Response, files, runtime, times, warni
 
 /// How long the check may outlast `--timeout`, so that a request that times out can still report its own error.
 const GRACE: Duration = Duration::from_secs(3);
-/// Maximum number of items below the summary, unless `--all` is given. Monitoring systems truncate long output.
+/// Maximum number of items below the summary, unless `--all` or `--changes` is given. Monitoring systems truncate
+/// long output, but a mail about a change must contain the item that has changed.
 const MAX_LISTED: usize = 20;
 /// Minimum length of an abbreviated license id, so that it selects no other license by accident.
 const MIN_ID_CHARS: usize = 8;
@@ -122,7 +123,7 @@ pub(crate) fn run(options: ClientOptions, out: Output, status: &Status) -> ExitC
     }
 
     let report = match ask_with_deadline(options) {
-        Ok(answer) => judge(answer, status.all, &status.ignore),
+        Ok(answer) => judge(answer, status),
         Err(failure) => Report::of_failure(&failure),
     };
     match &status.changes {
@@ -131,7 +132,8 @@ pub(crate) fn run(options: ClientOptions, out: Output, status: &Status) -> ExitC
     }
 }
 
-fn judge(mut answer: Answer, lists_all: bool, ignore: &[Selector]) -> Report {
+fn judge(mut answer: Answer, status: &Status) -> Report {
+    let ignore = &status.ignore;
     let unknown_kinds = unknown_kinds(ignore, &answer);
     let is_note = |item: &AttentionItem| !matches!(item.severity, Severity::Error | Severity::Warn);
     let is_ignored = |item: &mut AttentionItem| !is_note(item) && ignore.iter().any(|selector| selector.matches(item));
@@ -144,7 +146,7 @@ fn judge(mut answer: Answer, lists_all: bool, ignore: &[Selector]) -> Report {
     }
 
     let mut items = answer.items;
-    items.retain(|item| lists_all || !is_note(item));
+    items.retain(|item| status.all || !is_note(item));
     for item in &mut items {
         if let Some((reason, name)) = reason_to_ignore(item) {
             let selector = quoted(&format!("{}:{name}", item.kind));
@@ -152,6 +154,7 @@ fn judge(mut answer: Answer, lists_all: bool, ignore: &[Selector]) -> Report {
         }
     }
 
+    let lists_all = status.all || status.changes.is_some();
     let (listed, omitted) = items.split_at(if lists_all { items.len() } else { items.len().min(MAX_LISTED) });
     // These lines come before the items, because monitoring systems truncate long output.
     let note = |kind: &&str| {
