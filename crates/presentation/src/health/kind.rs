@@ -1,4 +1,4 @@
-//! The properties of a kind of attention item. [`kinds`](super::kinds) has a row for each kind.
+//! The properties of a kind of attention item. [`kinds`] has a row for each kind.
 
 use quartermaster_types::api::{AttentionItem, ForecastKind, Severity};
 
