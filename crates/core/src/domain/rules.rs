@@ -8,7 +8,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15};
+use super::state::{
+    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15, RULES_16,
+};
 
 /// A version of the rules, such as [`State::rules`](super::state::State::rules). It is stored and sent as its number.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -291,5 +293,8 @@ predicates! {
         places_slaves_by_late_reports,
     }
     // The versions above have been released, so new predicates belong here.
-    RULES_16 {}
+    RULES_16 {
+        /// A license inherits the acceptance of an expiry only if it grants no more than the accepted ones that it replaces.
+        limits_inherited_acceptances,
+    }
 }

@@ -2,8 +2,10 @@
 
 use quartermaster_core::domain::license::Format::{self, Immuta, Native, Nuix, Splunk};
 use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::state::RULES_14;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::{self, claims::ClaimsFile, keys::SigningKey};
 use quartermaster_testkit::world::license;
 use serde_json::{Value, json};
 
@@ -151,13 +153,58 @@ async fn the_warning_returns_if_less_would_remain_before_the_expiry() {
 }
 
 #[tokio::test]
-async fn a_replacement_keeps_the_acceptance_only_with_the_same_expiry() {
-    for (expires, warns) in [(EXPIRES, false), ("2026-12-11", true)] {
+async fn a_replacement_keeps_the_acceptance_only_with_the_same_expiry_and_no_more() {
+    for (amount, expires, is_kept) in
+        [(2, EXPIRES, true), (1, EXPIRES, true), (3, EXPIRES, false), (2, "2026-12-11", false)]
+    {
         let (site, licenses) = Site::renewed(Splunk, &[(2, EARLY)]).await;
         site.accept(&licenses[0]).await;
-        site.replace(&licenses[0], Splunk, with(term(Splunk, 2, "2025-12-13", expires), "label", "Copy")).await;
-        assert_eq!(site.attention("license_expiring", "kind").await.len(), usize::from(warns), "{expires}");
+        let copy = with(term(Splunk, amount, "2025-12-13", expires), "label", "Copy");
+        let told = site.replace(&licenses[0], Splunk, copy).await.warnings.concat();
+        assert_eq!(site.attention("license_expiring", "kind").await.is_empty(), is_kept, "{amount} {expires}");
+        assert_eq!(
+            [told.contains("keeps the acceptance"), told.contains("does not keep the acceptance")],
+            [is_kept, !is_kept],
+            "{told}"
+        );
     }
+}
+
+#[tokio::test]
+async fn a_merger_keeps_the_acceptance_only_if_all_of_it_was_accepted() {
+    let seats = json!([{"type": "cad", "count": 10}]);
+    for (accepted, is_kept) in [(0..2, true), (0..1, false), (1..2, false)] {
+        let site = Site::new().await;
+        let parts = [
+            site.install(Native, json!({"quota": 5, "expires": EXPIRES})).await,
+            site.install(Native, json!({"seats": seats, "expires": EXPIRES})).await,
+        ];
+        for part in &parts[accepted.clone()] {
+            site.accept(part).await;
+        }
+
+        let path = format!("licenses/{},{}/replace", parts[0].id, parts[1].id);
+        site.post(&path, Native, json!({"quota": 5, "seats": seats, "expires": EXPIRES})).await;
+        assert_eq!(site.attention("license_expiring", "kind").await.is_empty(), is_kept, "{accepted:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_distrusted_license_still_passes_on_its_acceptance() {
+    let (site, licenses) = Site::renewed(Native, &[]).await;
+    site.accept(&licenses[0]).await;
+    let key = super::key(Native).public().expect("a key").id();
+    site.estate.ask(204, &format!("DELETE keys/{key}"), json!({})).await;
+
+    let other = SigningKey::generate(Algorithm::Ed25519).expect("a key");
+    let public_key = other.public().expect("a key").to_pem();
+    site.estate.ask(201, "POST keys", json!({"public_key": public_key, "label": "other"})).await;
+    let claims = ClaimsFile(term(Native, 1, EARLY, EXPIRES).as_object().expect("an object").clone());
+    let document = signing::sign(Native, &other, claims, Moment(BEGIN)).expect("valid claims");
+    let (response, body) =
+        site.send("admin", &format!("POST /api/v1/licenses/{}/replace", licenses[0].id), &document).await;
+    assert_eq!(response.status, 201, "{body}");
+    assert_eq!(site.listed().await, r#"1 0 "admin""#);
 }
 
 #[tokio::test]

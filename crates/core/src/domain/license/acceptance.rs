@@ -13,7 +13,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::allowance::Allowance;
-use super::grants::{Grants, granted};
+use super::grants::{Grants, granted, stated};
 use super::validity::end_of;
 use super::{License, LicenseId};
 use crate::domain::event::Event;
@@ -87,25 +87,58 @@ fn remainders<'a>(state: &State, grants: &Grants<'a>, license: &'a License) -> V
     remainders
 }
 
-/// Extends the events of an installation, so that a license keeps the acceptance of one that it replaces if both expire
-/// at the same time.
+/// Extends the events of an installation, so that a license inherits the acceptances of those that it replaces, if they
+/// expire at the same time.
 pub(in crate::domain) fn carry_over(state: &State, mut events: Vec<Event>) -> Vec<Event> {
     let mut new = None;
-    let mut replaced = Vec::new();
+    let mut accepted = Vec::new();
     for event in &events {
         if let Event::LicenseInstalled { license } = event {
-            new.get_or_insert((license.id, license.expires));
+            new.get_or_insert(license);
         } else if let Event::LicenseRemoved { license } = event {
-            replaced.extend(state.licensing.acceptances.get(license));
+            let old = state.licensing.licenses.get(license).map(Arc::as_ref);
+            accepted.extend(old.zip(state.licensing.acceptances.get(license)));
         }
     }
+    let Some(new) = new else { return events };
+    accepted.retain(|(_, acceptance)| acceptance.expires == new.expires);
 
-    if let Some((license, expires)) = new
-        && let Some(acceptance) = replaced.into_iter().find(|acceptance| acceptance.expires == expires)
-    {
-        events.push(Event::ExpiryAccepted { license, acceptance: Arc::clone(acceptance) });
-    }
+    let inherited = if !state.rules.limits_inherited_acceptances() {
+        accepted.first().map(|&(_, acceptance)| Arc::clone(acceptance))
+    } else if grants_no_more(new, accepted.iter().map(|&(old, _)| old)) {
+        merged(accepted.iter().map(|&(_, acceptance)| acceptance.as_ref())).map(Arc::new)
+    } else {
+        None
+    };
+
+    let license = new.id;
+    events.extend(inherited.map(|acceptance| Event::ExpiryAccepted { license, acceptance }));
     events
+}
+
+/// Returns true if a license states no more of any amount than the others do together.
+fn grants_no_more<'a>(new: &'a License, others: impl Iterator<Item = &'a License>) -> bool {
+    let mut sums: BTreeMap<Allowance<'a>, u64> = BTreeMap::new();
+    for (allowance, amount) in others.flat_map(stated) {
+        let sum = sums.entry(allowance).or_default();
+        *sum = sum.saturating_add(amount);
+    }
+    stated(new).iter().all(|(allowance, amount)| sums.get(allowance).is_some_and(|sum| amount <= sum))
+}
+
+/// Combines acceptances into one that holds only where all of them do. It has the earliest time, and the largest remainder
+/// of each allowance.
+fn merged<'a>(acceptances: impl Iterator<Item = &'a Acceptance> + Clone) -> Option<Acceptance> {
+    let earliest = acceptances.clone().min_by_key(|acceptance| acceptance.at)?;
+
+    let mut largest: BTreeMap<[&Name; 2], &Remainder> = BTreeMap::new();
+    for remainder in acceptances.flat_map(|acceptance| &acceptance.remaining) {
+        let entry = largest.entry([&remainder.kind, &remainder.name]).or_insert(remainder);
+        if remainder.amount > entry.amount {
+            *entry = remainder;
+        }
+    }
+    Some(Acceptance { remaining: largest.into_values().cloned().collect(), ..earliest.clone() })
 }
 
 /// Returns a license's acceptance if it holds. `grants` are those of the installed licenses.

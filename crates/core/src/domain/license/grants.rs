@@ -78,7 +78,18 @@ pub fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a
     if !license.is_trusted(state) {
         return BTreeMap::new();
     }
+    amounts(license, |group| group == state.licensing.active_group.as_str())
+}
 
+/// Returns the amounts in a license's terms, whatever the trust in its key or the active group. A feature is no amount.
+#[must_use]
+pub fn stated(license: &License) -> BTreeMap<Allowance<'_>, u64> {
+    let mut stated = amounts(license, |_| true);
+    stated.retain(|allowance, _| !matches!(allowance, Allowance::Feature(_)));
+    stated
+}
+
+fn amounts(license: &License, counts_group: impl Fn(&str) -> bool) -> BTreeMap<Allowance<'_>, u64> {
     let mut amounts = BTreeMap::new();
     let mut add = |allowance, amount: u64| {
         // `RESET_FEATURE` only marks a license that clears warnings, so nothing is lost when it ends.
@@ -89,7 +100,7 @@ pub fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a
 
     for term in &license.terms {
         match term {
-            Term::Meter(meter) if meter.group == state.licensing.active_group => {
+            Term::Meter(meter) if counts_group(&meter.group) => {
                 add(Allowance::Quota(&meter.stack), meter.quota_bytes);
                 meter.features.iter().for_each(|name| add(Allowance::Feature(name), 1));
             }

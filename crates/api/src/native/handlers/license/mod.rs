@@ -1,6 +1,7 @@
 //! Handlers for issuer keys, licenses, groups and stacks.
 
 pub(in crate::native) mod acceptance;
+mod acceptance_notes;
 pub(in crate::native) mod warnings;
 
 use std::collections::BTreeMap;

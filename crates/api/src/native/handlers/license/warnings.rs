@@ -24,7 +24,7 @@ use quartermaster_system::zone::Zone;
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 
-use super::{Result, bad_body, parse_ids, parse_key};
+use super::{Result, acceptance_notes, bad_body, parse_ids, parse_key};
 use crate::Call;
 use crate::error::ApiError;
 use crate::native::handlers::accounting::renewal::licenses::with_recent_use;
@@ -132,6 +132,7 @@ fn warnings(call: &Call, preview: &Preview, named: &[LicenseId], writes: usize) 
     if is_incomplete {
         texts.push("this change affects limits or pools; the details need the `view` permission".to_owned());
     }
+    texts.extend(acceptance_notes::inheritances(&preview.before.state, &preview.after.state));
     texts.extend(early_renewal_hint(&preview.before.state, &preview.after.state));
     texts
 }
