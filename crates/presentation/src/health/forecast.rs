@@ -4,7 +4,7 @@
 //! soon can be in both, and is then dropped from the forecast. An attention item either names one object, or has no
 //! name and summarizes several of its kind.
 
-use quartermaster_core::projection::status::messages::EXPIRY_DAYS;
+use quartermaster_core::projection::license::expiry::EXPIRY_DAYS;
 use quartermaster_types::api::{AttentionItem, ForecastItem, ForecastKind, Timestamp};
 
 use super::Kind;

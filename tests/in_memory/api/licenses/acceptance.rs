@@ -122,11 +122,26 @@ async fn only_a_full_renewal_that_is_at_most_a_day_early_is_no_drop() {
 }
 
 #[tokio::test]
-async fn only_a_license_that_could_be_a_full_early_renewal_gets_the_hint() {
-    for renewal in [(2, "2026-12-12"), (2, "2026-12-20"), (1, EARLY)] {
-        let (_, licenses) = Site::renewed(Splunk, &[renewal]).await;
-        assert!(!licenses[1].warnings.concat().contains("accept-expiry"), "{renewal:?}");
-    }
+async fn an_import_names_only_the_listed_expiries_of_its_amount() {
+    let site = Site::new().await;
+    let offers = |license: Installed| {
+        let hints = license.warnings.into_iter().filter(|text| text.contains("accept-expiry"));
+        Vec::from_iter(hints.map(|text| text.split_once("), ").expect("an amount").1.to_owned()))
+    };
+    site.install(Splunk, term(Splunk, 50, "2025-12-13", EXPIRES)).await;
+    let later = site.install(Splunk, term(Splunk, 30, "2026-01-30", "2027-01-29")).await;
+    assert_eq!(offers(site.install(Nuix, term(Nuix, 50, EARLY, LATER)).await), [""; 0]);
+    assert_eq!(offers(site.install(Splunk, term(Splunk, 50, "2026-12-13", LATER)).await), [""; 0]);
+
+    site.estate.run_until(45 * DAY);
+    let expected = format!(
+        "which grants 30 B a day to stack enterprise, still expires at 2027-01-29 23:59; if the drop is intended, run \
+         `quartermaster license accept-expiry {:.12}`",
+        later.id
+    );
+    let purchase = site.install(Splunk, term(Splunk, 20, "2027-01-01", LATER)).await;
+    let reissue = site.replace(&purchase, Splunk, term(Splunk, 20, "2027-01-02", LATER)).await;
+    assert_eq!([offers(purchase), offers(reissue)], [vec![expected], vec![]]);
 }
 
 #[tokio::test]

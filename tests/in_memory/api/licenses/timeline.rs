@@ -72,7 +72,7 @@ async fn each_handover_is_compared_with_the_amount_before_it() {
     for (licenses, expected) in [
         (&[(10, TODAY, TODAY)][..], ""),
         (&[(10, TODAY, TODAY), (10, TODAY, LATER)], "a hint"),
-        (&[(10, TODAY, TODAY), (4, TODAY, LATER)], "from 2026-11-23: 10 to 4"),
+        (&[(10, TODAY, TODAY), (4, TODAY, LATER)], "from 2026-11-23: 10 to 4; a hint"),
         (&[old, (4, "2027-03-01", "2027-03-01")], ""),
         (&[old, (5, JUNE_30, LATER), (5, JUNE_30, LATER)], ""),
         (&[old, (5, JULY_1, LATER), (5, "2027-07-04", LATER)], "from 07-01 until 07-04: 10 to 5"),

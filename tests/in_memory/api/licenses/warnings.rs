@@ -153,10 +153,9 @@ async fn a_future_renewal_is_compared_with_what_it_renews_and_nothing_else() {
             "accounts null 50 40",
         ]
     );
-    assert_eq!(
-        site.install(Immuta, renewal).await.warnings,
-        ["from 2026-11-24 00:00, accounts of this cluster drop from 50 to 40"]
-    );
+    let [drop, offer] = &site.install(Immuta, renewal).await.warnings[..] else { panic!("expected two warnings") };
+    assert_eq!(drop, "from 2026-11-24 00:00, accounts of this cluster drop from 50 to 40");
+    assert!(offer.starts_with("license Immuta 50 seats") && offer.contains("accept-expiry"), "{offer}");
     assert_eq!(site.install(Native, with(claims(Native, 100, LATER), "starts", "2026-11-24")).await.warnings, [""; 0]);
 }
 

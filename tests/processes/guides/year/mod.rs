@@ -129,8 +129,13 @@ impl Year {
         self.all_mails += &format!("# {} {}\n\n", visit.day, visit.title);
 
         self.pass_night(&cron::command(REPORT_PAGE, "report_backups"));
+        let mut offers = Vec::new();
         for vendor in Vendor::ALL {
-            let body = self.site.run_job(ADMIN_HOST, &cron::command(IMPORT_PAGE, vendor.example_url()));
+            let output = self.site.run(ADMIN_HOST, &cron::command(IMPORT_PAGE, vendor.example_url())).stdout();
+            let commands = output.split('`').filter(|text| text.starts_with("quartermaster license accept-expiry"));
+            offers.extend(commands.map(|line| Step::Command { host: ADMIN_HOST.to_owned(), line: line.to_owned() }));
+
+            let body = self.site.as_mail(&output);
             self.mail(&format!("the import from {vendor:?}"), &body);
             self.check_amount(vendor, &body);
         }
@@ -152,6 +157,7 @@ impl Year {
             self.check_statement(month, month.last_of_month());
         }
 
+        self.follow(&offers);
         self.follow(&visit.steps);
     }
 

@@ -122,8 +122,12 @@ impl Site {
 
     /// Runs a cron job, and returns the body of its mail, which is empty if cron would send none.
     pub(super) fn run_job(&self, host: &str, line: &str) -> String {
-        let mut output =
-            self.run(host, line).stdout().replace(self.cluster.folder.path().to_str().expect("a UTF-8 path"), "");
+        self.as_mail(&self.run(host, line).stdout())
+    }
+
+    /// Removes what differs between runs from a job's output.
+    pub(super) fn as_mail(&self, output: &str) -> String {
+        let mut output = output.replace(self.cluster.folder.path().to_str().expect("a UTF-8 path"), "");
         for address in [self.cluster.nodes[0].api, self.closed_port] {
             output = output.replace(&address.to_string(), "n1:8089");
         }

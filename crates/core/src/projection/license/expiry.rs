@@ -23,6 +23,8 @@ use crate::domain::license::validity::end_of;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
+/// Number of days before a license's expiry at which a message appears. The first alert fires at the same time.
+pub const EXPIRY_DAYS: u64 = 30;
 /// A loss stops warning this long after the expiry, if some of its allowance is licensed.
 const RECENT_MS: u64 = 30 * DAY_MS;
 /// Maximum number of features that are listed per license.
@@ -31,6 +33,18 @@ const MAX_FEATURES: usize = 5;
 /// Describes the effect of a hard expiry.
 pub(in crate::projection) const LOCKOUT: &str = "all accounts except administrators and those bound to a slave are locked out of every \
                                   API, which stops their jobs and reports";
+
+/// Returns the time from which a license's expiry causes a message.
+#[must_use]
+pub const fn notice_start(license: &License) -> Moment {
+    license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
+}
+
+/// Returns true during a license's last [`EXPIRY_DAYS`] days.
+#[must_use]
+pub fn is_ending(state: &State, license: &License) -> bool {
+    (notice_start(license)..license.ends(state)).contains(&state.now)
+}
 
 /// Returns true if accounts will be locked out when this license expires, or are now if it has expired.
 #[must_use]

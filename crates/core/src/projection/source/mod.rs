@@ -12,7 +12,7 @@ use quartermaster_types::duration::DAY_MS;
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
-use crate::projection::status::messages::EXPIRY_DAYS;
+use crate::projection::license::expiry::EXPIRY_DAYS;
 
 /// Time for which a reading is current. Agents read every minute, but skip four minutes around a source's midnight.
 pub const CURRENT_MS: u64 = 10 * 60_000;

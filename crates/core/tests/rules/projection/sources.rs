@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::source::{Description, Meter, Source, SourceLicense};
 use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::projection::license::expiry::EXPIRY_DAYS;
 use quartermaster_core::projection::source::expiries;
-use quartermaster_core::projection::status::messages::EXPIRY_DAYS;
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -6,22 +6,16 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::license::acceptance::MAX_ACCEPTED;
 use quartermaster_core::domain::license::in_force::product_of;
-use quartermaster_core::domain::license::{License, LicenseId, outlook};
+use quartermaster_core::domain::license::{LicenseId, outlook};
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
-use quartermaster_core::projection::license::expiry::{Coverage, Loss};
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::license::timeline::{Baseline, Comparison, distant_expiry};
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
-use quartermaster_presentation::health::ACCEPT_EXPIRY;
-use quartermaster_presentation::issuing::short_id;
 use quartermaster_system::zone::Zone;
-use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 
 use super::{Result, acceptance_notes, bad_body, parse_ids, parse_key};
@@ -40,8 +34,8 @@ const MAX_WARNING_BYTES: usize = 1_500;
 const MAX_PLANNED_LICENSES: usize = 100;
 /// Maximum number of keys that are assumed to be trusted. A client needs one for each algorithm.
 const MAX_ASSUMED_KEYS: usize = 10;
-/// A license that runs for longer than this after a new one was installed is not mentioned as the one that it may renew.
-const MAX_HINTED_OVERLAP_MS: u64 = 183 * DAY_MS;
+/// Maximum length of the notes about acceptances, which come in addition.
+const MAX_NOTE_BYTES: usize = 1_000;
 
 /// The consequences that begin at one time, each with its warning.
 type Period<'a> = Vec<(Consequence<'a>, String)>;
@@ -132,42 +126,16 @@ fn warnings(call: &Call, preview: &Preview, named: &[LicenseId], writes: usize) 
     if is_incomplete {
         texts.push("this change affects limits or pools; the details need the `view` permission".to_owned());
     }
-    texts.extend(acceptance_notes::inheritances(&preview.before.state, &preview.after.state));
-    texts.extend(early_renewal_hint(&preview.before.state, &preview.after.state));
+
+    let [before, after] = [&preview.before.state, &preview.after.state];
+    let mut notes = acceptance_notes::inheritances(before, after);
+    notes.extend(acceptance_notes::open_expiries(before, after, call.caller().may(Right::View)));
+    let mut length = 0;
+    texts.extend(notes.into_iter().take_while(|note| {
+        length += note.len();
+        length <= MAX_NOTE_BYTES * writes
+    }));
     texts
-}
-
-/// Returns the command that accepts the next expiry for which the new licenses may be a full but early renewal. That
-/// expiry still warns, because they may just as well be a further purchase.
-fn early_renewal_hint(before: &State, after: &State) -> Option<String> {
-    if !after.rules.accepts_expiries() {
-        return None;
-    }
-
-    let [old, new] = [before, after].map(Coverage::new);
-    let is_renewed = |license| {
-        let earlier = old.losses(license);
-        let losses = new.warned_losses(license);
-        let is_made_up =
-            |loss: &Loss<'_>| earlier.iter().any(|was| was.allowance == loss.allowance && was.before <= loss.after);
-        !losses.is_empty() && losses.iter().all(is_made_up)
-    };
-
-    let soon = after.now..after.now.plus_ms(MAX_HINTED_OVERLAP_MS);
-    let kept = after.licensing.licenses.values().filter(|license| before.licensing.licenses.contains_key(&license.id));
-    let due = kept.map(Arc::as_ref).filter(|license| soon.contains(&license.expires));
-    let mut renewed: Vec<&License> = due.filter(|license| is_renewed(*license)).collect();
-    renewed.sort_by_key(|license| license.expires);
-
-    let first = *renewed.first()?;
-    let together = renewed.iter().take_while(|license| license.expires == first.expires).take(MAX_ACCEPTED as usize);
-    let ids: Vec<String> = together.map(|license| short_id(&hex(&license.id)).to_owned()).collect();
-    Some(format!(
-        "license {} still expires at {}, and that drop will warn; if you have just renewed it, run `{ACCEPT_EXPIRY} {}`",
-        name_and_id(first),
-        Zone::named(&after.settings.zone).format(first.expires.into(), "%F %R"),
-        ids.join(" ")
-    ))
 }
 
 /// Returns the immediate consequences, and then the later ones. Each appears once, with the time for which it holds.

@@ -27,15 +27,13 @@ use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
-use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout};
+use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout, notice_start};
 use crate::projection::license::licensed_use::{Excess, Grantors, exceeded};
 use crate::projection::license::name::name_and_id;
 use crate::projection::slave::search;
 
 /// Number of days for which a warning is shown as a message.
 pub const MESSAGE_DAYS: u32 = 14;
-/// Number of days before a license's expiry at which a message appears. The first alert fires at the same time.
-pub const EXPIRY_DAYS: u64 = 30;
 
 /// The category of a message: the six that vendor clients know, and four of our own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -286,7 +284,7 @@ impl<'a> Cause<'a> {
                 (day_start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
             }
             Cause::Expiring(license, ref losses) => (
-                expiry_notice_start(license).max(license.installed),
+                notice_start(license).max(license.installed),
                 self.expiry_text(state, license, &format!("ends at {}", license.expires), losses),
             ),
             Cause::Expired(license, ref losses) => {
@@ -403,15 +401,10 @@ fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
     pools.chain(over.map(Cause::StackOver))
 }
 
-/// Returns the time from which a license's expiry causes a message.
-const fn expiry_notice_start(license: &License) -> Moment {
-    license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
-}
-
 /// Returns the licenses of all products that have ended or are about to, and whose losses warn.
 fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let all = state.licensing.licenses.values();
-    let ending = all.filter(|license| license.expires != NEVER && expiry_notice_start(license) <= state.now);
+    let ending = all.filter(|license| license.expires != NEVER && notice_start(license) <= state.now);
     let coverage = LazyCell::new(|| Coverage::new(state));
     ending.filter_map(move |license| {
         let cause = if license.ends(state) <= state.now { Cause::Expired } else { Cause::Expiring };
