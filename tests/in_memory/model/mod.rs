@@ -1,5 +1,6 @@
 //! Every view of the product against a model of the manual, over long histories.
 
+mod acceptances;
 mod cases;
 pub(crate) mod history;
 mod pair;

@@ -124,8 +124,12 @@ impl Pair {
         self.tick(&state, state.now, false);
     }
 
-    /// A seat has two workers.
     pub(super) fn add(&mut self, license: License) {
+        self.replace(&[], license);
+    }
+
+    /// A seat has two workers.
+    pub(super) fn replace(&mut self, old: &[usize], license: License) {
         let label = format!("L{}", self.model.licenses.len());
         let mut real = match license.stack {
             SEATS => world::seats(&label, "review", license.amount, 2 * license.amount),
@@ -141,11 +145,18 @@ impl Pair {
                 holds: None,
             }));
         }
-        assert!(
-            self.accepts("admin", Command::InstallLicense { license: Box::new(real), replaced: None }),
-            "{license:?}"
-        );
-        self.model.add(license);
+        let replaced = (!old.is_empty()).then(|| old.iter().copied().map(license_id).collect());
+        assert!(self.accepts("admin", Command::InstallLicense { license: Box::new(real), replaced }), "{license:?}");
+        self.model.replace(old, license);
+    }
+
+    pub(super) fn accept_expiry(&mut self, license: usize, undo: bool) {
+        assert!(self.accepts("admin", Command::AcceptExpiry { licenses: vec![license_id(license)], undo }));
+        if undo {
+            self.model.licenses[license].accepted = None;
+        } else {
+            self.model.accept(license);
+        }
     }
 
     pub(super) fn remove(&mut self, license: usize) {

@@ -32,8 +32,16 @@ pub(crate) struct License {
     pub expires: u64,
     pub added: u64,
     pub removed: Option<u64>,
-    /// The sum that somebody has accepted for the time after its expiry.
-    pub accepted: Option<u64>,
+    pub accepted: Option<Acceptance>,
+}
+
+/// Somebody's decision that a license may expire.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Acceptance {
+    /// The sum that was to remain after the expiry.
+    pub remaining: u64,
+    pub at: u64,
+    pub day: usize,
 }
 
 /// The value that is used instead of a stack to refer to the seats.
@@ -231,12 +239,55 @@ impl Model {
 
     /// Like [`Model::drop_of`], unless the drop was accepted, or is over 30 days past while something is licensed.
     pub(crate) fn warned_drop_of(&self, license: &License) -> Option<(u64, u64)> {
+        let is_accepted = self.acceptance_of(license).is_some() && !self.is_outgrown(license);
+        let is_old = license.expires + 30 * DAY < self.now && sum(&self.installed(license.stack), self.now) > 0;
+        self.drop_of(license).filter(|_| !is_accepted && !is_old)
+    }
+
+    pub(crate) fn accept(&mut self, index: usize) {
+        let license = &self.licenses[index];
+        let remaining =
+            if license.until() > self.now { sum(&self.installed(license.stack), license.until()) } else { 0 };
+        self.licenses[index].accepted = Some(Acceptance { remaining, at: self.now, day: self.today() });
+    }
+
+    /// A license's acceptance, unless less would remain than was accepted.
+    pub(crate) fn acceptance_of(&self, license: &License) -> Option<Acceptance> {
         let until = license.until();
         let was_there = |it: &&License| it.stack == license.stack && it.removed.is_none_or(|at| at >= until);
         let remaining = sum(&Vec::from_iter(self.licenses.iter().filter(was_there)), until);
-        let is_accepted = license.accepted.is_some_and(|accepted| remaining >= accepted);
-        let is_old = license.expires + 30 * DAY < self.now && sum(&self.installed(license.stack), self.now) > 0;
-        self.drop_of(license).filter(|_| !is_accepted && !is_old)
+        license.accepted.filter(|accepted| remaining >= accepted.remaining)
+    }
+
+    /// The highest use of a stack from one day through another.
+    pub(crate) fn peak(&self, stack: &str, first: usize, last: usize) -> u64 {
+        (first..=last).map(|day| self.stack_used(day, stack)).max().unwrap_or(0)
+    }
+
+    /// True in an accepted license's last 30 days if the use of the last 35 days since then would not fit, unless it was
+    /// accepted during those days, after a shortage or on a day with as much use.
+    pub(crate) fn is_outgrown(&self, license: &License) -> bool {
+        let Some((Acceptance { at, day, .. }, (_, after))) = license.accepted.zip(self.drop_of(license)) else {
+            return false;
+        };
+        let last_days = license.expires - 30 * DAY..license.until();
+        let recent = self.peak(license.stack, (day + 1).max(self.today().saturating_sub(35)), self.today());
+        let was_short_before = (day.saturating_sub(35)..day).any(|day| self.stack_used(day, license.stack) > after);
+        let was_shown = last_days.contains(&at) && (was_short_before || self.stack_used(day, license.stack) >= recent);
+        last_days.contains(&self.now) && recent > after && !was_shown
+    }
+
+    /// Adds a license instead of others. It inherits from the accepted ones with its expiry, unless it is larger than they.
+    pub(crate) fn replace(&mut self, replaced: &[usize], license: License) {
+        let old = replaced.iter().map(|index| &self.licenses[*index]).filter(|old| old.expires == license.expires);
+        let (amounts, acceptances): (Vec<u64>, Vec<Acceptance>) =
+            old.filter_map(|old| Some((old.amount, old.accepted?))).unzip();
+        let remaining = acceptances.iter().map(|accepted| accepted.remaining).max().unwrap_or(0);
+        let earliest = acceptances.into_iter().min_by_key(|accepted| accepted.at);
+        let accepted = earliest.filter(|_| license.amount <= amounts.iter().sum());
+
+        self.add(License { accepted: accepted.map(|accepted| Acceptance { remaining, ..accepted }), ..license });
+        replaced.iter().for_each(|index| self.remove(*index));
     }
 
     pub(crate) fn existing(&self) -> impl Iterator<Item = (usize, &Pool)> {

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::history::Dice;
 use super::pair::{Pair, license_id};
-use super::reference::{DAY, HOUR, License, sum};
+use super::reference::{DAY, HOUR, License};
 use super::views::lines;
 use crate::api::fixture::BEGIN;
 
@@ -140,8 +140,8 @@ impl Site {
             }
             4..16 if until <= now => self.remove_expired(index).await,
             4 => self.pair.remove(index),
-            16..19 => self.accept(index, "POST").await,
-            19 => self.accept(index, "DELETE").await,
+            16..19 => self.pair.accept_expiry(index, false),
+            19 => self.pair.accept_expiry(index, true),
             _ => {}
         }
     }
@@ -153,17 +153,6 @@ impl Site {
         let ends = neighbor.filter(|until| *until > model.now).map_or(own_end, |until| until + DAY);
         let amount = self.dice.pick(&[50, 50, 100]);
         self.pair.add(License { stack: STACK, amount, starts, expires: ends - 1_000, ..License::default() });
-    }
-
-    async fn accept(&mut self, index: usize, method: &str) {
-        let path = format!("/api/v1/licenses/{}/accept-expiry", hex(&license_id(index)));
-        let (status, text) = self.pair.cluster.ask_as("admin", method, &path, "").await;
-        assert!(status < 300, "{text}");
-
-        let model = &mut self.pair.model;
-        let until = model.licenses[index].until();
-        let remaining = if until > model.now { sum(&model.installed(STACK), until) } else { 0 };
-        model.licenses[index].accepted = (method == "POST").then_some(remaining);
     }
 
     async fn warnings(&self) -> Vec<Value> {

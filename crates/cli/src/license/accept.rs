@@ -72,7 +72,7 @@ async fn withdraw(context: &Context, client: &Client, ids: &[String]) -> Result<
     for id in ids {
         // A user who may not read the license can still withdraw the acceptance.
         lines.push(if client.license(id).await.is_ok_and(|license| license.acceptance.is_none()) {
-            format!("unchanged: the expiry of license {id} is not accepted")
+            format!("the expiry of license {id} is not accepted")
         } else {
             format!("{verb} the acceptance of license {id}")
         });

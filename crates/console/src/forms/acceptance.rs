@@ -43,7 +43,7 @@ pub(super) fn section(visit: &Visit, license: &ExpiringLicense) -> Section {
 /// Returns the checkbox, if the cluster can store an acceptance.
 pub(super) fn input(visit: &Visit, values: &Values) -> Option<Input> {
     let checkbox = Input::new(ACCEPTS, "Accept the drop at the old license's expiry", Control::Checkbox);
-    let hint = "It then causes no warning, unless less would remain.";
+    let hint = "It then causes no warning, unless less would remain, or the use outgrows it.";
     visit.rules.accepts_expiries().then(|| Input { hint, ..checkbox.value(values.get(ACCEPTS)) })
 }
 

@@ -168,6 +168,74 @@ async fn the_warning_returns_if_less_would_remain_before_the_expiry() {
 }
 
 #[tokio::test]
+async fn use_that_would_not_fit_warns_until_the_expiry_or_another_acceptance() {
+    for accepts_again in [false, true] {
+        let (site, licenses) = Site::renewed(Splunk, &[(2, EARLY)]).await;
+        site.accept(&licenses[0]).await;
+        site.estate.run_until(DAY);
+        site.estate.report("web-1", 2).await;
+        assert_eq!(site.warns_on([2]).await, [false]);
+
+        site.estate.report("web-1", 3).await;
+        assert_eq!((site.warns_on([2, 3]).await, site.listed().await), ([true; 2], "4 2 null".into()));
+        let text = site.attention("license_expiring", "text").await.concat();
+        let cause =
+            "admin accepted that on 2026-11-22, but the use since then would not fit: 3 B a day in stack enterprise";
+        assert!(text.ends_with(cause), "{text}");
+
+        if accepts_again {
+            site.accept(&licenses[0]).await;
+        }
+        site.estate.run_until(4 * DAY);
+        site.estate.report("web-1", 4).await;
+        assert_eq!(site.warns_on([20, 21]).await, [!accepts_again, false]);
+    }
+}
+
+#[tokio::test]
+async fn a_shortage_that_begins_on_the_day_of_the_acceptance_covers_no_more_than_that_day() {
+    for (later, warns) in [(3, false), (4, true)] {
+        let (site, licenses) = Site::renewed(Splunk, &[(2, EARLY)]).await;
+        site.accept(&licenses[0]).await;
+        site.estate.report("web-1", 3).await;
+        site.estate.run_until(DAY);
+        site.estate.report("web-1", later).await;
+        assert_eq!(site.warns_on([2]).await, [warns]);
+    }
+}
+
+#[tokio::test]
+async fn seats_accounts_and_levels_outgrow_an_early_acceptance_too() {
+    for (format, expected) in
+        [(Nuix, "1 seat of review"), (Immuta, "1 account of this cluster"), (Format::Redis, "1 shard")]
+    {
+        let site = Site::new().await;
+        let license = site.install(format, claims(format, 2, "2026-12-31")).await;
+        site.accept(&license).await;
+        site.estate.run_until(10 * DAY);
+        assert_eq!(site.attention("license_expiring", "text").await, [""; 0], "{format:?}");
+
+        match format {
+            Nuix => _ = site.estate.ask(201, "POST sessions", json!({"type": "review"})).await,
+            Immuta => {
+                _ = site
+                    .estate
+                    .ask(201, "POST users", json!({"name": "u", "password": PASSWORD, "roles": ["viewer"]}))
+                    .await
+            }
+            _ => site.report_levels(json!({"shards": 1})).await,
+        }
+        let text = site.attention("license_expiring", "text").await.concat();
+        assert!(text.ends_with(&format!("would not fit: {expected}")), "{text}");
+
+        site.accept(&license).await;
+        site.estate.run_until(11 * DAY);
+        site.report_levels(json!({"shards": 1})).await;
+        assert_eq!(site.attention("license_expiring", "text").await, [""; 0], "{format:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_replacement_keeps_the_acceptance_only_with_the_same_expiry_and_no_more() {
     for (amount, expires, is_kept) in
         [(2, EXPIRES, true), (1, EXPIRES, true), (3, EXPIRES, false), (2, "2026-12-11", false)]

@@ -127,7 +127,7 @@ impl<'a> PastDemand<'a> {
 }
 
 /// Returns the daily volume of each stack. All lists have the same days, so one index addresses a day in each of them.
-fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
+pub(in crate::projection) fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
     // Every stack starts out with an idle entry for each day that has data.
     let has_data = |day: &Day| volume::exists(state, *day) || adjustment::changes(state, *day, *day).next().is_some();
     let idle_day =

@@ -6,13 +6,15 @@
 //! is shown until then.
 //!
 //! A renewal that starts a month early looks exactly like a further purchase, so the end of that overlap is a loss too.
-//! Every loss *warns* until somebody [accepts](acceptance) it.
+//! Every loss *warns* until somebody [accepts](acceptance) it, and again if the [use](super::recent_use) outgrows what
+//! remains.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
+use super::recent_use::{RecentUse, Shortage};
 use crate::domain::account::license::locks_out;
 use crate::domain::license::License;
 use crate::domain::license::acceptance::{self, Acceptance};
@@ -94,6 +96,7 @@ pub struct Coverage<'a> {
     /// For each allowance, the start times that are not in the future, with the licensed amount at each. The amount can
     /// only increase at these times.
     starts: RefCell<BTreeMap<Allowance<'a>, Vec<(Moment, u64)>>>,
+    recent_use: RecentUse<'a>,
 }
 
 impl<'a> Coverage<'a> {
@@ -106,6 +109,7 @@ impl<'a> Coverage<'a> {
             signed: Grants::as_signed(state, state.licensing.licenses.values().map(AsRef::as_ref)),
             predecessors: Grants::as_signed(state, state.licensing.predecessors.iter().map(AsRef::as_ref)),
             starts: RefCell::default(),
+            recent_use: RecentUse::new(state),
         }
     }
 
@@ -150,10 +154,22 @@ impl<'a> Coverage<'a> {
         if is_settled && !ends_in_lockout(self.state, license) { Vec::new() } else { losses }
     }
 
-    /// Returns the acceptance of a license's expiry, if it holds.
+    /// Returns the acceptance of a license's expiry, if it holds and no [shortage](Coverage::shortage) suspends it.
     #[must_use]
     pub fn acceptance(&self, license: &'a License) -> Option<&'a Acceptance> {
-        acceptance::of(self.state, &self.grants, license)
+        acceptance::of(self.state, &self.grants, license).filter(|_| self.shortage(license).is_none())
+    }
+
+    /// Returns the use that suspends a license's acceptance. That only happens in its last days, because the use may still
+    /// fall before them, and an excess has its own warning after them.
+    #[must_use]
+    pub fn shortage(&self, license: &'a License) -> Option<Shortage<'a>> {
+        if !is_ending(self.state, license) {
+            return None;
+        }
+
+        let acceptance = acceptance::of(self.state, &self.grants, license)?;
+        self.losses(license).into_iter().find_map(|loss| self.recent_use.shortage(license, acceptance, loss))
     }
 
     /// Returns the amount that is licensed right after a license has expired.

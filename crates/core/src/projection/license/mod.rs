@@ -5,4 +5,5 @@ pub mod consequences;
 pub mod expiry;
 pub mod licensed_use;
 pub mod name;
+pub mod recent_use;
 pub mod timeline;

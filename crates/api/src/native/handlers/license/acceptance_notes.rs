@@ -38,7 +38,9 @@ pub(super) fn inheritances(before: &State, after: &State) -> Vec<String> {
             Some(kept) if coverage.acceptance(new).is_some() => {
                 format!("keeps the acceptance of the expiry by {}", kept.user)
             }
-            Some(_) => "keeps the acceptance of the expiry, but that does not hold at present".to_owned(),
+            Some(_) => {
+                "keeps the acceptance of the expiry, but that does not hold, because too little would remain".to_owned()
+            }
             None if old.expires == new.expires => {
                 "does not keep the acceptance of the expiry, because it grants more than was accepted".to_owned()
             }

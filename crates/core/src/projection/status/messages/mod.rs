@@ -30,6 +30,7 @@ use crate::domain::time::{Day, Moment, NEVER};
 use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout, notice_start};
 use crate::projection::license::licensed_use::{Excess, Grantors, exceeded};
 use crate::projection::license::name::name_and_id;
+use crate::projection::license::recent_use::Shortage;
 use crate::projection::slave::search;
 
 /// Number of days for which a warning is shown as a message.
@@ -180,7 +181,7 @@ enum Cause<'a> {
     Warnings { pool: &'a Pool, warnings: usize },
     Violating { pool: &'a Pool, slaves: u64 },
     StackOver(&'a Stack),
-    Expiring(&'a License, Vec<Loss<'a>>),
+    Expiring(&'a License, Vec<Loss<'a>>, Option<Shortage<'a>>),
     Expired(&'a License, Vec<Loss<'a>>),
     Exceeded(Excess<'a>),
     Orphan(&'a SlaveId),
@@ -227,7 +228,7 @@ impl<'a> Cause<'a> {
             | Cause::Violating { pool, .. }
             | Cause::GateClosed(pool) => [&pool.name, "", &pool.stack],
             Cause::StackOver(stack) => ["", "", &stack.id],
-            Cause::Expiring(license, _) | Cause::Expired(license, _) => {
+            Cause::Expiring(license, ..) | Cause::Expired(license, _) => {
                 ["", "", license.meters().next().map_or("", |meter| &meter.stack)]
             }
             Cause::Exceeded(_) => [""; 3],
@@ -236,7 +237,7 @@ impl<'a> Cause<'a> {
     }
 
     const fn license(&self) -> Option<LicenseId> {
-        if let Cause::Expiring(license, _) | Cause::Expired(license, _) = self { Some(license.id) } else { None }
+        if let Cause::Expiring(license, ..) | Cause::Expired(license, _) = self { Some(license.id) } else { None }
     }
 
     /// Returns the message's id. For a license, it is derived from the license's id, the only property that is always
@@ -283,7 +284,7 @@ impl<'a> Cause<'a> {
             Cause::StackOver(stack) => {
                 (day_start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
             }
-            Cause::Expiring(license, ref losses) => (
+            Cause::Expiring(license, ref losses, _) => (
                 notice_start(license).max(license.installed),
                 self.expiry_text(state, license, &format!("ends at {}", license.expires), losses),
             ),
@@ -334,7 +335,7 @@ impl<'a> Cause<'a> {
                 let usage = used_of(stack.used.on(state.calendar.today), stack.quota_bytes);
                 format!("stack {} is over its quota: {usage} today", stack.id)
             }
-            Cause::Expiring(license, losses) => self.expiry_text(
+            Cause::Expiring(license, losses, _) => self.expiry_text(
                 state,
                 license,
                 &format!("expires in {} ({})", distance(license), license.expires),
@@ -358,6 +359,9 @@ impl<'a> Cause<'a> {
         let mut effects: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
         if ends_in_lockout(state, license) {
             effects.insert(0, LOCKOUT.to_owned());
+        }
+        if let Cause::Expiring(.., Some(shortage)) = self {
+            effects.push(shortage.text(state));
         }
         format!("license {} {when}: {}", name_and_id(license), effects.join("; "))
     }
@@ -407,9 +411,14 @@ fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let ending = all.filter(|license| license.expires != NEVER && notice_start(license) <= state.now);
     let coverage = LazyCell::new(|| Coverage::new(state));
     ending.filter_map(move |license| {
-        let cause = if license.ends(state) <= state.now { Cause::Expired } else { Cause::Expiring };
         let losses = coverage.warned_losses(license);
-        (!losses.is_empty()).then(|| cause(license, losses))
+        if losses.is_empty() {
+            None
+        } else if license.ends(state) <= state.now {
+            Some(Cause::Expired(license, losses))
+        } else {
+            Some(Cause::Expiring(license, losses, coverage.shortage(license)))
+        }
     })
 }
 

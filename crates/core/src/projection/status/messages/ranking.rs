@@ -112,7 +112,7 @@ impl Cause<'_> {
             Cause::PoolOver { pool, quota } => fullness(pool.used.on(today), *quota),
             Cause::StackOver(stack) => fullness(stack.used.on(today), stack.quota_bytes),
             Cause::Exceeded(excess) => fullness(excess.used, excess.limit),
-            Cause::Expiring(license, _) | Cause::Expired(license, _) => {
+            Cause::Expiring(license, ..) | Cause::Expired(license, _) => {
                 // An urgent lockout comes first, because it also stops the users of all other licenses. After that, the
                 // earliest expiry is the most urgent.
                 let is_urgent = license.expires <= state.now.plus_ms(URGENT_DAYS * DAY_MS);

@@ -19,6 +19,7 @@ use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict;
 use quartermaster_core::projection::license::expiry::{Coverage, Loss};
 use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::license::recent_use::RECENT_DAYS;
 use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
 use quartermaster_presentation::convert;
 
@@ -26,9 +27,6 @@ use super::super::period::count;
 use super::{PastDemand, daily_percentiles, known_bytes};
 use crate::native::handlers::source::watched;
 use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
-
-/// The number of days before today whose use is recent. They include the end of a month.
-const RECENT_DAYS: u32 = 35;
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only if it still has a
 /// loss, which means that no renewal has made up for it.
