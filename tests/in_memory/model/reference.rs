@@ -237,10 +237,13 @@ impl Model {
         later.chain([until]).all(|at| sum(&all, at) < before.min(earlier)).then(|| (before, sum(&all, until)))
     }
 
-    /// Like [`Model::drop_of`], unless the drop was accepted, or is over 30 days past while something is licensed.
+    /// Like [`Model::drop_of`], unless the drop was accepted, or is over 30 days past, and something was licensed then
+    /// or is now.
     pub(crate) fn warned_drop_of(&self, license: &License) -> Option<(u64, u64)> {
         let is_accepted = self.acceptance_of(license).is_some() && !self.is_outgrown(license);
-        let is_old = license.expires + 30 * DAY < self.now && sum(&self.installed(license.stack), self.now) > 0;
+        let old_from = license.expires + 30 * DAY;
+        let is_old =
+            old_from < self.now && [old_from, self.now].iter().any(|at| sum(&self.installed(license.stack), *at) > 0);
         self.drop_of(license).filter(|_| !is_accepted && !is_old)
     }
 

@@ -187,7 +187,9 @@ impl Site {
         for (index, license) in self.staggered() {
             let Some((before, after)) = model.drop_of(&license) else { continue };
             let id = hex(&license_id(index));
-            drops.push(format!("{id} {before} {after}"));
+            if model.acceptance_of(&license).is_none() || model.now <= license.expires + 30 * DAY {
+                drops.push(format!("{id} {before} {after}"));
+            }
             if license.expires <= model.now + 30 * DAY && model.warned_drop_of(&license).is_some() {
                 let kind = if license.until() <= model.now { "license_expired" } else { "license_expiring" };
                 warnings.push(format!("{kind} {id}"));

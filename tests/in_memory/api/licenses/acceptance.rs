@@ -99,7 +99,8 @@ async fn an_early_renewal_warns_until_it_is_accepted() {
         assert_eq!((site.warns_on([0, 18]).await, site.listed().await), ([true; 2], "4 2 null".into()), "{format:?}");
 
         site.accept(&licenses[0]).await;
-        assert_eq!((site.warns_on([19, 21, 60]).await, site.listed().await), ([false; 3], r#"4 2 "admin""#.into()));
+        assert_eq!((site.warns_on([19, 21, 50]).await, site.listed().await), ([false; 3], r#"4 2 "admin""#.into()));
+        assert_eq!((site.warns_on([51]).await, site.listed().await), ([false], "null null null".into()));
         assert_eq!(site.attention("license_expired", "severity").await, [""; 0]);
     }
 }
@@ -317,6 +318,19 @@ async fn after_30_days_an_expiry_is_a_note_unless_nothing_is_licensed() {
     assert_eq!(site.attention("license_expired", "severity").await, ["INFO"]);
 
     assert_eq!(Site::renewed(Splunk, &[]).await.0.warns_on([50, 51, 400]).await, [true; 3]);
+}
+
+#[tokio::test]
+async fn an_old_overlap_stays_a_note_when_its_renewal_lapses() {
+    for (accepts, expected) in [(true, &["INFO"][..]), (false, &["ERROR", "INFO"])] {
+        let (site, _) = Site::renewed(Splunk, &[]).await;
+        let renewal = site.install(Splunk, term(Splunk, 2, EARLY, "2027-02-01")).await;
+        if accepts {
+            site.accept(&renewal).await;
+        }
+        site.estate.run_until(90 * DAY);
+        assert_eq!(site.attention("license_expired", "severity").await, expected);
+    }
 }
 
 #[tokio::test]

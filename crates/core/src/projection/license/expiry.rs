@@ -48,6 +48,12 @@ pub fn is_ending(state: &State, license: &License) -> bool {
     (notice_start(license)..license.ends(state)).contains(&state.now)
 }
 
+/// Returns true if a license's expiry is no longer recent.
+#[must_use]
+pub fn is_long_past(state: &State, license: &License) -> bool {
+    license.expires.plus_ms(RECENT_MS) < state.now
+}
+
 /// Returns true if accounts will be locked out when this license expires, or are now if it has expired.
 #[must_use]
 pub fn ends_in_lockout(state: &State, license: &License) -> bool {
@@ -141,13 +147,14 @@ impl<'a> Coverage<'a> {
     }
 
     /// Returns a license's [losses](Coverage::losses) if they warn. They do not if they were accepted, or are long past
-    /// while something else is licensed. A lockout always warns.
+    /// and something else was licensed since. A lockout always warns.
     #[must_use]
     pub fn warned_losses(&self, license: &'a License) -> Vec<Loss<'a>> {
         let losses = self.losses(license);
-        let now = self.state.now;
+        // If the renewal has lapsed in turn, its own expiry explains why nothing is licensed now.
+        let times = [license.expires.plus_ms(RECENT_MS), self.state.now];
         let is_old = |loss: &Loss<'a>| {
-            license.expires.plus_ms(RECENT_MS) < now && self.grants.amount_at(loss.allowance, now) > 0
+            is_long_past(self.state, license) && times.iter().any(|at| self.grants.amount_at(loss.allowance, *at) > 0)
         };
 
         let is_settled = losses.iter().all(is_old) || self.acceptance(license).is_some();

@@ -17,7 +17,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict;
-use quartermaster_core::projection::license::expiry::{Coverage, Loss};
+use quartermaster_core::projection::license::expiry::{Coverage, Loss, ends_in_lockout, is_long_past};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::license::recent_use::RECENT_DAYS;
 use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
@@ -29,7 +29,7 @@ use crate::native::handlers::source::watched;
 use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only if it still has a
-/// loss, which means that no renewal has made up for it.
+/// loss, which means that no renewal has made up for it, and only for a month if that loss was accepted.
 pub(super) fn expiring(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let mut all = of_cluster(past, horizon);
     all.extend(of_sources(past, horizon));
@@ -90,8 +90,11 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let all = past.state.licensing.licenses.values().map(AsRef::as_ref);
     let due: Vec<&License> = all.filter(|license: &&License| license.expires <= horizon).collect();
     let described = due.iter().zip(describe(past, &due));
-    let listed =
-        described.filter(|(license, shown)| license.ends(past.state) > past.state.now || !shown.losses.is_empty());
+    let listed = described.filter(|(license, shown)| {
+        let is_closed =
+            shown.acceptance.is_some() && is_long_past(past.state, license) && !ends_in_lockout(past.state, license);
+        license.ends(past.state) > past.state.now || !(shown.losses.is_empty() || is_closed)
+    });
     listed.map(|(_, shown)| shown).collect()
 }
 
