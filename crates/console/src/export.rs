@@ -47,6 +47,7 @@ const LICENSE_COLUMNS: &[&str] = &[
     "amount",
     "unit",
     "grants",
+    "accepted_by",
 ];
 
 /// The columns of a license on a source, which is another license server that an agent monitors.

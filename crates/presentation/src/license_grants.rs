@@ -41,6 +41,7 @@ pub fn csv_row(license: &License) -> Value {
     let mut row = json!(license);
     row["amount"] = json!(amount);
     row["unit"] = json!(unit);
+    row["accepted_by"] = json!(license.acceptance.as_ref().map(|acceptance| &acceptance.user));
     row["grants"] = grants(license).join(", ").into();
     row
 }

@@ -158,7 +158,7 @@ macro_rules! volume {
     }};
 }
 
-const COLUMNS: [Field; 11] = [
+const COLUMNS: [Field; 12] = [
     ("ID", pointer!(License.id), Kind::Short),
     ("LABEL", pointer!(License.label), Kind::Plain),
     ("FORMAT", pointer!(License.format), Kind::Plain),
@@ -170,6 +170,7 @@ const COLUMNS: [Field; 11] = [
     ("AMOUNT", "/amount", Kind::Plain),
     ("UNIT", "/unit", Kind::Plain),
     ("GRANTS", "/grants", Kind::Plain),
+    ("ACCEPTED BY", "/accepted_by", Kind::Plain),
 ];
 
 const FIELDS: [Field; 19] = [

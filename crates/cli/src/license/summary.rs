@@ -29,9 +29,18 @@ pub(crate) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
         };
         let id = format_cell(&license.id, Kind::Short);
         let name = format_cell(license.display_name(), Kind::Plain);
-        vec![id, name, state, format_cell(license.expires, Kind::Time), plain(&grants(license).join(", "))]
+        let accepted_by = format_cell(license.acceptance.as_ref().map(|acceptance| &acceptance.user), Kind::Plain);
+        vec![id, name, state, format_cell(license.expires, Kind::Time), plain(&grants(license).join(", ")), accepted_by]
     };
-    grid(&["ID", "NAME", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
+
+    let licenses: Vec<&License> = licenses.collect();
+    let mut heads = vec!["ID", "NAME", "STATE", "EXPIRES", "GRANTS", "EXPIRY ACCEPTED BY"];
+    if licenses.iter().all(|license| license.acceptance.is_none()) {
+        heads.pop();
+    }
+    let mut rows: Vec<Vec<String>> = licenses.into_iter().map(row).collect();
+    rows.iter_mut().for_each(|row| row.truncate(heads.len()));
+    grid(&heads, rows, &[])
 }
 
 /// Prints what `terms` grant, unless they are only volumes, which the license's fields already show.

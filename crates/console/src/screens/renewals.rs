@@ -159,7 +159,9 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
         if losses.is_empty() {
             losses.push([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]);
         }
-        let row = |loss| license_cells().chain(loss).chain([Cell::links(buttons(visit, license))]).collect();
+        // The buttons act on the whole license, so only its first row has them.
+        let mut buttons = buttons(visit, license);
+        let row = |loss| license_cells().chain(loss).chain([Cell::links(std::mem::take(&mut buttons))]).collect();
         rows.extend(losses.into_iter().map(row));
     }
 

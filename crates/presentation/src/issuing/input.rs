@@ -85,7 +85,8 @@ fn why_too_early(renewal: &License, installed: &[License]) -> &'static str {
         old.format == renewal.format && old.state == LicenseState::Valid && end_ms(old) <= renewal.starts.millis()
     };
     if installed.iter().any(ends_first) {
-        "it has not begun, and cannot be installed in advance, so a gap will follow the installed license's expiry"
+        "it has not begun, and cannot be installed in advance, so a gap will follow the installed license's expiry; do not \
+         accept that expiry, because its warning is your only reminder"
     } else {
         "it has not begun"
     }

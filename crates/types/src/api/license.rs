@@ -65,7 +65,7 @@ pub struct License {
     /// In the response to an installation, the licenses that it removes. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<ReplacedLicense>,
-    /// The acceptance of the license's expiry. Absent in lists, and if there is none that holds.
+    /// The acceptance of the license's expiry. Absent if there is none that holds, and in the lists of 0.11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acceptance: Option<Acceptance>,
 }

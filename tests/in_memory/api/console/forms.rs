@@ -424,6 +424,7 @@ async fn an_expiry_is_accepted_beside_its_warning_or_with_its_renewal() {
     desk.act(&accept, &[]).await;
     assert!(warned().await.is_null());
     desk.get("/ui/renewals").await.is(200, "Expiry accepted by admin");
+    desk.get("/ui/licenses").await.is(200, "Accepted by admin");
     desk.act(&format!("withdraw-acceptance?name={id}"), &[]).await;
     assert_eq!(warned().await, id);
 

@@ -142,10 +142,10 @@ async fn a_note_does_not_count_as_needing_attention() {
 }
 
 #[tokio::test]
-async fn each_row_of_renewals_has_its_actions() {
+async fn each_license_of_renewals_has_its_actions_once() {
     let mut desk = Desk::new().await;
     desk.install(json!({"label": "Needed", "quota": "50GB", "expires": "2026-12-10"})).await;
-    desk.install(json!({"label": "Spare", "seats": [{"type": "cad", "count": 1}], "expires": "2026-12-20"})).await;
+    desk.install(json!({"label": "Spare", "seats": [{"type": "cad", "count": 1}, {"type": "sim", "count": 1}], "expires": "2026-12-20"})).await;
     desk.report(2, 120).await;
     desk.go_to(DAY).await;
     let buttons = async |desk: &Desk| -> Vec<String> {

@@ -273,8 +273,11 @@ async fn a_features_page_shows_its_holders() {
 }
 
 #[tokio::test]
-async fn the_export_of_licenses_ends_with_what_they_grant() {
+async fn the_export_of_licenses_has_what_they_grant() {
     let file = Desk::new().await.get("/ui/export/licenses.csv").await.text.replace('"', "");
-    assert!(file.lines().next().unwrap().ends_with(",quota_bytes,seats,unused,amount,unit,grants"), "{file}");
+    assert!(
+        file.lines().next().unwrap().ends_with(",quota_bytes,seats,unused,amount,unit,grants,accepted_by"),
+        "{file}"
+    );
     assert!(file.contains(",107374182400,bytes,100 GB a day to stack enterprise, 1 seat of review"), "{file}");
 }

@@ -292,6 +292,18 @@ async fn a_distrusted_license_still_passes_on_its_acceptance() {
 }
 
 #[tokio::test]
+async fn accepting_one_license_names_those_that_share_its_drop() {
+    let (site, licenses) = Site::renewed(Splunk, &[]).await;
+    let twin = site.install(Splunk, term(Splunk, 3, EARLY, EXPIRES)).await;
+    site.install(Splunk, term(Splunk, 4, EARLY, "2026-12-15")).await;
+    site.install(Nuix, term(Nuix, 3, EARLY, EXPIRES)).await;
+
+    let [warning] = &site.accept(&licenses[0]).await.1[..] else { panic!("expected one warning") };
+    assert!(warning.ends_with(&format!("accept-expiry {:.12}`", twin.id)), "{warning}");
+    assert_eq!(site.accept(&twin).await.1, [""; 0]);
+}
+
+#[tokio::test]
 async fn an_acceptance_mutes_neither_a_lockout_nor_use_over_a_limit() {
     let site = Site::new().await;
     let hard = site.install(Immuta, with(term(Immuta, 2, "2025-12-13", EXPIRES), "hardExpiration", true)).await;

@@ -125,11 +125,14 @@ fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
 
         let show = || cluster.command("license show").arg("Web logs").run();
         show().succeeds().prints("Expiry accepted by");
+        cluster.run("license list").prints_words("EXPIRES GRANTS EXPIRY ACCEPTED BY").prints_words("enterprise admin");
+        cluster.run("license list -o csv").prints(",\"admin\"\n");
         let undo = |name: &str| cluster.command("license accept-expiry --undo").arg(name).run();
         undo("").exits(2).prints("is empty");
         undo("Web logs").succeeds().prints("withdrew");
         undo("Web logs").succeeds().prints("is not accepted");
         show().succeeds().does_not_print("Expiry accepted by");
+        cluster.run("license list").does_not_print("ACCEPTED");
 
         let list = cluster.command("license accept-expiry -o csv").arg("Web logs,Web logs").run();
         list.succeeds().prints(r#""Web logs","2090-01-01T"#);
@@ -196,7 +199,7 @@ fn licenses_that_are_not_owned_or_not_current_are_skipped() {
             json!({"uid": "search-2", "start_date_in_millis": start * 1_000, "expiry_date_in_millis": LATER_END * 1_000}),
         )
     };
-    import(&cluster, &[&renewal(END)], "").succeeds().prints("a gap will follow");
+    import(&cluster, &[&renewal(END)], "").succeeds().prints("a gap will follow").prints("do not accept that expiry");
     import(&cluster, &[&renewal(END - 86_400)], "").succeeds().prints("has not begun").does_not_print("a gap");
 }
 

@@ -1,15 +1,22 @@
 //! Handlers that accept the expiry of licenses, or withdraw that acceptance.
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
-use quartermaster_core::projection::license::expiry::ends_in_lockout;
+use quartermaster_core::projection::license::expiry::{Coverage, ends_in_lockout};
 use quartermaster_core::projection::license::name::name_and_id;
 
+use super::acceptance_notes::offer;
 use super::{Call, Result, bad_body, done, list, parse_ids};
 use crate::native::handlers::accounting::renewal::licenses::with_recent_use;
 use crate::native::schema::ExpiringLicense;
+
+/// Maximum number of other licenses that a response names. Accepting those names the next ones.
+const MAX_NEIGHBORS: usize = 4;
 
 /// Accepts the expiries of the licenses in the path. The response shows what they lose, and how much of that was used.
 pub(in crate::native) async fn accept(call: &mut Call) -> Result {
@@ -32,6 +39,7 @@ pub(in crate::native) async fn accept(call: &mut Call) -> Result {
             name_and_id(license)
         ));
     }
+    warnings.extend(unaccepted_neighbors(state, &licenses));
     let mut items = Vec::new();
     if call.caller().may(Right::View) {
         items = with_recent_use(state, &licenses);
@@ -46,6 +54,26 @@ pub(in crate::native) async fn withdraw(call: &mut Call) -> Result {
     call.no_body().await?;
     let licenses = parse_ids(call.path_param(0).split(','))?;
     call.submit(Command::AcceptExpiry { licenses, undo: true }, b"").await.map(|_| done())
+}
+
+/// Names the licenses that share a drop with the accepted ones, and keep it warning.
+fn unaccepted_neighbors(state: &State, accepted: &[&License]) -> Vec<String> {
+    let coverage = Coverage::new(state);
+    let mut drops = BTreeSet::new();
+    for license in accepted {
+        drops.extend(coverage.losses(license).iter().map(|loss| (license.ends(state), loss.allowance)));
+    }
+
+    let all = state.licensing.licenses.values().map(AsRef::as_ref);
+    let neighbors = all.filter(|other: &&License| {
+        let ends = other.ends(state);
+        drops.iter().any(|(at, _)| *at == ends)
+            && coverage.warned_losses(other).iter().any(|loss| drops.contains(&(ends, loss.allowance)))
+            && !ends_in_lockout(state, other)
+    });
+    let warning =
+        |other| format!("license {} ends at the same time, and is not accepted; {}", name_and_id(other), offer(other));
+    neighbors.take(MAX_NEIGHBORS).map(warning).collect()
 }
 
 /// Returns a warning about the first amount that would have been too small for the recent use.

@@ -4,6 +4,7 @@ pub(in crate::native) mod acceptance;
 mod acceptance_notes;
 pub(in crate::native) mod warnings;
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use hyper::StatusCode;
@@ -56,12 +57,17 @@ pub(in crate::native) async fn distrust_key(call: &mut Call) -> Result {
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
     let stored = find(state, call.path_param(0))?;
+    Ok(Response::ok(&with_acceptance(stored, state, &OnceCell::new())))
+}
+
+/// Converts an installed license, with its acceptance. Whether that holds depends on all other licenses, so a list shares
+/// one `coverage`.
+fn with_acceptance<'a>(stored: &'a License, state: &'a State, coverage: &OnceCell<Coverage<'a>>) -> schema::License {
     let mut shown = license(stored, state);
-    // Whether an acceptance holds depends on all other licenses.
     if state.licensing.acceptances.contains_key(&stored.id) {
-        shown.acceptance = Coverage::new(state).acceptance(stored).map(convert::acceptance);
+        shown.acceptance = coverage.get_or_init(|| Coverage::new(state)).acceptance(stored).map(convert::acceptance);
     }
-    Ok(Response::ok(&shown))
+    shown
 }
 
 pub(in crate::native) async fn remove(call: &mut Call) -> Result {
@@ -173,6 +179,7 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
     let total = is_unfiltered.then(|| call.view().state.licensing.licenses.len());
 
     list::response(call, total, move |view, after, limit| {
+        let coverage = OnceCell::new();
         let after = after.and_then(from_hex);
         let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let rows = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, stored)| {
@@ -185,7 +192,7 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
             let matches = in_stack
                 && matches_search
                 && expected_state.as_deref().is_none_or(|expected_state| expected_state == state.as_str());
-            (id, matches.then(|| license(stored, &view.state)))
+            (id, matches.then(|| with_acceptance(stored, &view.state, &coverage)))
         });
         Rows::collect(rows, limit)
     })
