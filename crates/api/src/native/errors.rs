@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use quartermaster_core::domain::account::license as accounts;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::projection::license::expiry::Coverage;
+use quartermaster_core::projection::license::expiry::{Coverage, lapsed_account_license};
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::{Description, RefusalMessage, truncate};
@@ -101,6 +101,9 @@ pub(super) async fn with_expired_license(call: &Call, error: ApiError) -> Result
     let mut described = error_message(&call.head, &error);
     described.message = format!("no licensed account is left, because license {} has expired", name_and_id(license));
     "install a renewal of that license".clone_into(&mut described.hint);
+    if lapsed_account_license(state).is_some() {
+        described.hint += ", or end the limit by removing each expired license for accounts";
+    }
     Ok(finish_error_response(&call.head, &error, render(described)))
 }
 

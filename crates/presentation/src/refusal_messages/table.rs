@@ -336,6 +336,14 @@ pub fn describe(refusal: &Refusal) -> Description {
             "use a password, a login token or an unrestricted token",
         )
         .command("login"),
+        Refusal::NoAccountSeat { taken, seats: 0 } => conflict(
+            format!("this would exceed the licensed accounts of this cluster: {taken} in use, 0 allowed"),
+            "no license for accounts is valid now; if all of them have expired, removing them ends the limit",
+        )
+        .cli(
+            "no license for accounts is valid now; if all of them have expired, `license remove` ends the limit; see their states",
+            "license list",
+        ),
         Refusal::NoAccountSeat { taken, seats } => conflict(
             format!("this would exceed the licensed accounts of this cluster: {taken} in use, {seats} allowed"),
             "install a license with more seats, or disable an account first",

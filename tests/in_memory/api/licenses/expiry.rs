@@ -2,7 +2,8 @@
 
 use quartermaster_core::domain::license::Format::{Elastic, Immuta, Native, Nuix, Redis};
 use quartermaster_presentation::health::Digest;
-use quartermaster_types::api::{Attention, Timestamp};
+use quartermaster_presentation::refusal_messages::describe;
+use quartermaster_types::api::{Attention, Refusal, Timestamp};
 use serde_json::{Value, json};
 
 use super::{LATER, Site, TOMORROW, claims, warnings, with};
@@ -86,6 +87,34 @@ async fn the_notice_reaches_those_who_are_locked_out_and_ends_with_the_renewal()
     assert!(!site.estate.ask_as("fleet", 200, "GET whoami", json!({})).await.to_string().contains("purchasing"));
     let (response, _) = site.send("admin", &format!("DELETE /api/v1/licenses/{}", renewal.id), "").await;
     assert!(warnings(&response)[0].contains("locked out"), "{response:?}");
+}
+
+#[tokio::test]
+async fn only_licenses_for_accounts_that_have_all_expired_are_offered_for_removal() {
+    let user = |name: &str| json!({"name": name, "password": PASSWORD, "roles": ["viewer"]});
+    for has_smaller_one in [false, true] {
+        let site = Site::new().await;
+        let old = site.install(Immuta, claims(Immuta, 2, TOMORROW)).await;
+        if has_smaller_one {
+            site.install(Immuta, claims(Immuta, 1, LATER)).await;
+        }
+        for name in ["u1", "u2"] {
+            site.estate.ask(201, "POST users", user(name)).await;
+        }
+        site.estate.run_until(2 * DAY);
+
+        let error = site.estate.ask(409, "POST users", user("u3")).await["error"].take();
+        let refusal = Refusal::from_parts("no_account_seat", &error["numbers"]).unwrap();
+        let offers = [
+            error["hint"].as_str().unwrap().contains("removing"),
+            describe(&refusal).cli_hint().contains("license remove"),
+            site.attention("limit_exceeded", "command").await[0].ends_with(&format!("license remove {:.12}", old.id)),
+        ];
+        assert_eq!(offers, [!has_smaller_one; 3], "{error}");
+
+        site.estate.ask(204, &format!("DELETE licenses/{}", old.id), json!({})).await;
+        site.estate.ask(if has_smaller_one { 409 } else { 201 }, "POST users", user("u3")).await;
+    }
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use quartermaster_types::duration::DAY_MS;
 
 use super::recent_use::{RecentUse, Shortage};
-use crate::domain::account::license::locks_out;
+use crate::domain::account::license::{self as accounts, locks_out};
 use crate::domain::license::License;
 use crate::domain::license::acceptance::{self, Acceptance};
 use crate::domain::license::allowance::Allowance;
@@ -58,6 +58,14 @@ pub fn is_long_past(state: &State, license: &License) -> bool {
 #[must_use]
 pub fn ends_in_lockout(state: &State, license: &License) -> bool {
     license.account_grant().is_some() && locks_out(state, license.ends(state).max(state.now))
+}
+
+/// Returns the oldest license for accounts if all of them have expired. Removing them then ends the limit on accounts.
+#[must_use]
+pub fn lapsed_account_license(state: &State) -> Option<&License> {
+    let licenses = || accounts::installed(state).map(|(_, license, _)| license);
+    let have_expired = licenses().all(|license| license.ends(state) <= state.now);
+    licenses().min_by_key(|license| license.expires).filter(|_| have_expired)
 }
 
 /// An allowance that decreases when a license expires or is changed.

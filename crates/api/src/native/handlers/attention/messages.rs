@@ -11,7 +11,7 @@ use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::license::expiry::ends_in_lockout;
+use quartermaster_core::projection::license::expiry::{ends_in_lockout, lapsed_account_license};
 use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category, old_expiries};
 use quartermaster_presentation::convert;
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
@@ -134,7 +134,8 @@ fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> 
             (Severity::Warn, Topic::Pool, step, with_name("pool open", &message.pool, "--until 2h"))
         }
         Category::LimitExceeded => {
-            (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
+            let (step, command) = limit_advice(state, message);
+            (Severity::Warn, Topic::License, step, command)
         }
         Category::LicenseExpiring => {
             (Severity::Warn, Topic::License, "install a renewal", renewal_command(state, message) + " --dry-run")
@@ -171,6 +172,17 @@ fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> 
         return AttentionItem { next_step, can_accept: true, ..attention };
     }
     attention
+}
+
+/// Returns the next step and the command for an exceeded limit.
+fn limit_advice(state: &State, message: &MessageView) -> (&'static str, String) {
+    match lapsed_account_license(state).filter(|_| message.is_about_accounts) {
+        Some(lapsed) => (
+            "install a renewal, or end the limit by removing each expired license for accounts",
+            format!("license remove {}", short_id(&hex(&lapsed.id))),
+        ),
+        None => ("reduce usage, or install a larger license", "license list".to_owned()),
+    }
 }
 
 /// Returns the command that installs the renewal of a message's license. A license in a vendor's format that is signed

@@ -128,6 +128,8 @@ pub struct MessageView {
     /// The stack; empty if none.
     pub stack: Name,
     pub license: Option<LicenseId>,
+    /// True if the exceeded limit is the one on accounts.
+    pub is_about_accounts: bool,
 }
 
 /// Returns all messages: pools, then stacks, then licenses, then limits, then orphans.
@@ -314,7 +316,19 @@ impl<'a> Cause<'a> {
         let [pool, slave, stack] = self.names().map(Name::from);
         let plain = self.plain(state, &description).unwrap_or_else(|| description.clone());
         let license = self.license();
-        MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
+        let is_about_accounts = matches!(self, Cause::Exceeded(Excess { allowance: Allowance::Accounts, .. }));
+        MessageView {
+            id,
+            category: self.category(),
+            created,
+            description,
+            plain,
+            pool,
+            slave,
+            stack,
+            license,
+            is_about_accounts,
+        }
     }
 
     /// Returns the human-readable text, if it differs from the vendor's wording.
