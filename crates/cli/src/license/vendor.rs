@@ -39,6 +39,8 @@ pub(crate) fn inspect(context: &Context, source: &str, license: &VendorLicense) 
 pub(super) fn diagnose(text: &str, code: &str) -> Option<Failure> {
     const COPY: &str = "copy a vendor's license with `quartermaster license issue --from FILE`; its --help lists each \
         vendor's request";
+    // `license issue --from` cannot read such a file either.
+    const REQUESTS: &str = "to copy a vendor's terms, see the requests in `quartermaster license issue --help`";
     if !is_foreign(text, code) {
         return None;
     }
@@ -46,7 +48,7 @@ pub(super) fn diagnose(text: &str, code: &str) -> Option<Failure> {
     // The message begins as the node's would. A command with several files adds the file's name itself.
     Some(match Input::parse("cannot read the license", text) {
         Ok(_) => Failure::refused("this file has a vendor's terms, but is not signed for Quartermaster").hint(COPY),
-        Err(Obstacle { kind: ObstacleKind::UnknownInput, message }) => Failure::refused(message).hint(COPY),
+        Err(Obstacle { kind: ObstacleKind::UnknownInput, message }) => Failure::refused(message).hint(REQUESTS),
         Err(Obstacle { kind: ObstacleKind::FlexNetFile, message }) => Failure::refused(message).hint(FLEXNET_HINT),
         Err(Obstacle { message, .. }) => Failure::refused(message),
     })

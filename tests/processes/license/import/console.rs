@@ -378,7 +378,12 @@ fn only_our_own_files_are_blamed_on_signing_or_on_trust() {
     ] {
         admin.upload(&[&text]).shows(400, &[cause, "input-0"]);
         import(&cluster, &[&text], "").exits(2).prints(cause);
-        add(&text).exits(6).prints(cause).does_not_print("license sign").does_not_print("key trust");
+        add(&text)
+            .exits(6)
+            .prints(cause)
+            .does_not_print("license sign")
+            .does_not_print("key trust")
+            .does_not_print("--from FILE");
     }
     add(&nuix().to_string()).exits(6).prints("license issue --from");
     fs::write(cluster.path("input"), flexnet).unwrap();
