@@ -1,9 +1,11 @@
 //! Follows the parts of the manual that need more than a dev node, with the commands and files that the pages show.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use quartermaster_testkit::{Command, assert_contains, require, wait_for};
+use jiff::{Timestamp, ToSpan as _};
+use quartermaster_testkit::{Command, MockServer, Reaction, assert_contains, require, wait_for};
 use serde_json::{Value, json};
 
 use super::read;
@@ -187,4 +189,53 @@ fn the_printed_line_quotes_its_file_and_names_missing_settings() {
     let line = printed.lines().find(|line| line.starts_with("  ssh ")).unwrap();
     let sent = shell(&cluster, &format!("ssh() {{ cat; }}\n{line}")).run().succeeds().stdout();
     assert_eq!(sent, fs::read_to_string(cluster.path(directory).join("n1.node")).unwrap());
+}
+
+#[test]
+fn immutas_users_and_expiries_are_monitored_without_limiting_accounts() {
+    require!(Program("curl"), Program("jq"));
+
+    const PAGE: &str = "docs/guides/sources.md";
+    let today = jiff::tz::Offset::UTC.to_datetime(Timestamp::now()).date();
+    let key = |days: i32| json!({"id": 1, "seats": 30, "expires": format!("{}T00:00:00.000Z", today + days.days())});
+    for (keys, meter, warning) in [
+        (json!([key(10)]), "27/30", Some("source_license_expiring")),
+        (json!([key(-5), key(360)]), "27/30", None),
+        // The JSON has no start dates, so an early renewal looks like a purchase.
+        (json!([key(10), key(375)]), "27/60", Some("source_license_expiring")),
+        (json!([key(-5)]), "27/0", Some("source_over_limit")),
+    ] {
+        let immuta =
+            MockServer::start(move |request| match (request.target.as_str(), request.header("authorization")) {
+                ("/admin/license", Some("key")) => Reaction::respond(200, keys.to_string()),
+                ("/admin/license/licenseStatus", Some("key")) => Reaction::respond(200, r#"{"activeUserCount": 27}"#),
+                _ => Reaction::respond(401, ""),
+            });
+        let cluster = Cluster::start(1);
+        let folder = cluster.folder.path().to_str().expect("a UTF-8 path");
+        let script = block(PAGE, "activeUserCount").replace("https://immuta.example", &immuta.url);
+        fs::write(cluster.path("immuta-status"), script.replace("/etc/quartermaster", folder)).unwrap();
+        fs::set_permissions(cluster.path("immuta-status"), fs::Permissions::from_mode(0o755)).unwrap();
+        fs::write(cluster.path("immuta.header"), "Authorization: key\n").unwrap();
+        fs::write(cluster.path("token"), &cluster.token).unwrap();
+
+        let head = format!(
+            "state_dir = '{folder}/agent'\naddr = ['{}']\ntoken_file = '{folder}/token'",
+            cluster.nodes[0].url()
+        );
+        let source = block(PAGE, "kind = \"command\"").replace("/usr/local/bin", folder);
+        fs::write(cluster.path("agent.toml"), format!("{head}\n{source}")).unwrap();
+        cluster.anonymous("agent --config agent.toml --once").run().succeeds();
+
+        let users = &cluster.get(0, "/api/v1/sources/immuta")["meters"][0];
+        assert_eq!(format!("{}/{}", users["used"], users["limit"]), meter);
+        let items = cluster.get(0, "/api/v1/attention?name=immuta")["items"].take();
+        let warnings = items.as_array().unwrap().iter().filter(|item| item["severity"] != "INFO");
+        assert_eq!(
+            Vec::from_iter(warnings.filter_map(|item| item["kind"].as_str())),
+            Vec::from_iter(warning),
+            "{items}"
+        );
+        cluster.run("user create new --role viewer --no-password").succeeds();
+    }
 }
