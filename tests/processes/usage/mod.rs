@@ -4,6 +4,7 @@ mod agent;
 mod budgets;
 mod days;
 mod pools;
+mod report_files;
 mod scripts;
 mod silent_slaves;
 mod statements;

@@ -144,15 +144,18 @@ impl ReportArgs {
         let reports = match &self.file {
             Some(path) => {
                 self.warn_of_ignored_options();
-                report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
-                    .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?
+                let file = report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
+                    .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?;
+                if let Some(warning) = file.unknown_fields_warning() {
+                    warnings::warn(&format!("{}: {warning}", path.display()));
+                }
+                file.reports
             }
             None => vec![self.report()?],
         };
 
-        if let Some(warning) = report_file::conflict_warning(&reports) {
-            warnings::warn(&warning);
-        }
+        let doubts = [report_file::conflict_warning(&reports), report_file::future_warning(&reports, crate::now())];
+        doubts.iter().flatten().for_each(|warning| warnings::warn(warning));
 
         let client = context.client.connect()?;
         warnings::unknown(&client, Object::Pool, pool.as_deref()).await;

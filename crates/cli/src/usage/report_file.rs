@@ -1,13 +1,18 @@
 //! Parses a file of usage reports: a single report, a list, `{"reports":[…]}`, or a sequence of these.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use quartermaster_client::Report;
+use quartermaster_client::types::Timestamp;
 use quartermaster_core::domain::slave::spelling::canonical;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::text::without_values;
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
+use serde_ignored::Path;
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
@@ -17,6 +22,46 @@ const MAX_REPORTS: usize = 500_000;
 const MAX_ROWS: usize = 2_000_000;
 /// The maximum size of one report. It is several times a node's limit, to leave room for indentation.
 const MAX_REPORT_BYTES: usize = 8 << 20;
+/// The maximum number of unknown fields that a warning names.
+const MAX_NAMED_FIELDS: usize = 5;
+/// How far a report's time may be ahead without a warning. A script may stamp today with noon UTC in any time zone.
+const MAX_LEAD_MS: u64 = 2 * DAY_MS;
+
+const NOT_JSON: &str = r#"expected JSON, with reports such as {"slave":"web-1","sequence":17,"rows":[{"bytes":1234}]}"#;
+
+/// The contents of a file.
+#[derive(Debug, Default)]
+pub(crate) struct ReportFile {
+    pub(crate) reports: Vec<Report>,
+    /// The first fields that were ignored. One more than a warning names is kept, to show that there are others.
+    unknown_fields: BTreeSet<String>,
+}
+
+impl ReportFile {
+    /// Reads a value, and remembers the fields that its type lacks.
+    fn read<'a, T: Deserialize<'a>>(&mut self, value: &'a RawValue) -> Result<T, serde_json::Error> {
+        serde_ignored::deserialize(&mut Deserializer::from_str(value.get()), |path| {
+            if let Path::Map { parent, key } = path
+                && self.unknown_fields.len() <= MAX_NAMED_FIELDS
+            {
+                let place = if matches!(parent, Path::Root) { "" } else { " in a row" };
+                self.unknown_fields.insert(format!("{:?}{place}", truncate(&key)));
+            }
+        })
+    }
+
+    /// Returns a warning if any field was ignored. A misspelled `time` or `index` would change a bill in silence.
+    pub(crate) fn unknown_fields_warning(&self) -> Option<String> {
+        self.unknown_fields.first()?;
+        let named: Vec<&str> = self.unknown_fields.iter().take(MAX_NAMED_FIELDS).map(String::as_str).collect();
+        let others = if self.unknown_fields.len() > MAX_NAMED_FIELDS { " and others" } else { "" };
+        Some(format!(
+            "unknown fields are ignored: {}{others}; a report has slave, sequence, epoch, report_id, pool, time, rows and \
+             levels, and a row has bytes, sourcetype, host, source and index",
+            named.join(", ")
+        ))
+    }
+}
 
 /// Distinguishes an object that wraps a list of reports from a single report.
 #[derive(Deserialize)]
@@ -57,16 +102,21 @@ fn message(error: &serde_json::Error) -> String {
     text.rsplit_once(" at line ").map_or(&*text, |(description, _)| description).to_owned()
 }
 
-pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
-    let mut reports = Vec::new();
+pub(crate) fn parse(text: &str) -> Result<ReportFile, String> {
+    if text.trim_start().starts_with(|first| first != '{' && first != '[') {
+        return Err(NOT_JSON.to_owned());
+    }
+
+    let mut file = ReportFile::default();
     let mut rows = 0;
     for value in Deserializer::from_str(text).into_iter::<&RawValue>() {
         let mut value = value.map_err(|error| error.to_string())?;
-        if value.get().starts_with('{') {
-            value = serde_json::from_str::<Envelope<'_>>(value.get())
-                .ok()
-                .and_then(|envelope| envelope.reports)
-                .unwrap_or(value);
+        if value.get().starts_with('{')
+            && let Ok(Envelope { reports: Some(list) }) = serde_json::from_str(value.get())
+        {
+            // Only now is it known that the object's other fields do not belong to a report.
+            file.read::<Envelope<'_>>(value).map_err(|error| message(&error))?;
+            value = list;
         }
         let items = if value.get().starts_with('[') {
             Deserializer::from_str(value.get()).deserialize_seq(RawItemsVisitor).map_err(|error| message(&error))?
@@ -75,24 +125,39 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
         };
 
         for item in items {
-            if reports.len() == MAX_REPORTS {
+            let number = file.reports.len() + 1;
+            if number > MAX_REPORTS {
                 return Err(too_many());
             }
             if item.get().len() > MAX_REPORT_BYTES {
-                return Err(format!("report {}: larger than {MAX_REPORT_BYTES} bytes", reports.len() + 1));
+                return Err(format!("report {number}: larger than {MAX_REPORT_BYTES} bytes"));
             }
 
-            let invalid = |error| format!("report {}: {}", reports.len() + 1, message(&error));
-            let mut report: Report = serde_json::from_str(item.get()).map_err(invalid)?;
+            let mut report: Report =
+                file.read(item).map_err(|error| format!("report {number}: {}", message(&error)))?;
             rows += report.rows.len() + report.levels.len();
             if rows > MAX_ROWS {
                 return Err(format!("more than {MAX_ROWS} rows"));
             }
             report.rows.shrink_to_fit();
-            reports.push(report);
+            file.reports.push(report);
         }
     }
-    if reports.is_empty() { Err("no reports found".to_owned()) } else { Ok(reports) }
+    if file.reports.is_empty() { Err("no reports found".to_owned()) } else { Ok(file) }
+}
+
+/// Returns a warning if a report's time is far ahead of `now`, as after swapping the day and the month. The cluster takes
+/// any later time for a fast clock.
+pub(crate) fn future_warning(reports: &[Report], now: Moment) -> Option<String> {
+    let is_far_ahead =
+        |time: &&str| Timestamp::parse_lenient(time).is_ok_and(|time| time.millis() > now.plus_ms(MAX_LEAD_MS).0);
+    let mut times = reports.iter().filter_map(|report| report.time.as_deref()).filter(is_far_ahead);
+    let first = times.next()?;
+    let others = match times.count() {
+        0 => String::new(),
+        count => format!(" (and {count} more)"),
+    };
+    Some(format!("the time {}{others} is more than two days ahead, so the usage counts toward today", truncate(first)))
 }
 
 /// Returns a warning if reports differ, although the cluster will take them for duplicates of each other.
@@ -140,7 +205,7 @@ mod tests {
             (format!("{{\"reports\": [{one}]}}"), 1),
             (format!("{one}\n{one}\n\n {one}\n"), 3),
         ] {
-            assert_eq!(parse(&text).map(|reports| reports.len()), Ok(count), "{text}");
+            assert_eq!(parse(&text).map(|file| file.reports.len()), Ok(count), "{text}");
         }
         assert!(parse("").is_err() && parse("{").is_err() && parse(r#"{"rows":[]}"#).is_err());
     }
@@ -151,7 +216,7 @@ mod tests {
             parse(&r#"{"slave":"a","sequence":N,"rows":[{"bytes":N}],"levels":{"shards":N}}"#.replace('N', number))
         };
         for number in ["12345.0", "1.2345e4"] {
-            assert_eq!(report(number).unwrap(), report("12345").unwrap());
+            assert_eq!(report(number).unwrap().reports, report("12345").unwrap().reports);
         }
         for number in ["12345.5", "-1.0", "9007199254740993.0", "1e30"] {
             assert!(report(number).is_err(), "{number}");
@@ -178,7 +243,7 @@ mod tests {
             (r#""slave":"a""#, r#""slave":"a""#, 6, false),
         ] {
             let text = format!(r#"{{{first},"rows":[{{"bytes":5}}]}} {{{second},"rows":[{{"bytes":{bytes}}}]}}"#);
-            assert_eq!(conflict_warning(&parse(&text).unwrap()).is_some(), conflicts, "{text}");
+            assert_eq!(conflict_warning(&parse(&text).unwrap().reports).is_some(), conflicts, "{text}");
         }
     }
 
@@ -186,6 +251,53 @@ mod tests {
     fn a_list_is_refused_beyond_the_limit_before_its_items_are_read() {
         let list = |count: usize| format!("[{}0]", "0,".repeat(count - 1));
         assert!(parse(&list(MAX_REPORTS)).unwrap_err().starts_with("report 1:"));
-        assert_eq!(parse(&list(MAX_REPORTS + 1)), Err(too_many()));
+        assert_eq!(parse(&list(MAX_REPORTS + 1)).unwrap_err(), too_many());
+    }
+
+    #[test]
+    fn unknown_fields_are_named_once() {
+        let named = |text: &str| {
+            let warning = parse(text).unwrap().unknown_fields_warning()?;
+            Some(warning.split([':', ';']).nth(1).unwrap().trim().to_owned())
+        };
+        let complete = r#"{"slave":"a","sequence":1,"epoch":"e","report_id":"r","pool":"p","time":null,
+            "levels":{"any":1},"rows":[{"bytes":1,"sourcetype":"s","host":"h","source":"f","index":"i"}]}"#;
+        for text in [complete.to_owned(), format!("[{complete}]"), format!(r#"{{"reports":[{complete}]}}"#)] {
+            assert_eq!(named(&text), None, "{text}");
+        }
+
+        let stamped = r#"{"slave":"a","timestamp":{"at":1},"rows":[{"bytes":1,"idx":"i"},{"bytes":1,"idx":"j"}]}"#;
+        assert_eq!(named(&stamped.repeat(2)).unwrap(), r#""idx" in a row, "timestamp""#);
+        assert_eq!(named(r#"{"slave":"a","bytes":5,"rows":[]}"#).unwrap(), r#""bytes""#);
+        assert_eq!(named(&format!(r#"{{"day":1,"reports":[{complete}]}}"#)).unwrap(), r#""day""#);
+
+        let many = r#"{"slave":"a","rows":[],"a":1,"b":1,"c":1,"d":1,"e\u001b":1,"f":1,"g":1}"#;
+        assert_eq!(named(many).unwrap(), r#""a", "b", "c", "d", "e\u{1b}" and others"#);
+    }
+
+    #[test]
+    fn text_that_is_not_json_is_refused_with_an_example() {
+        for text in ["slave,bytes\nweb-1,5\n", "\"slave\",\"bytes\"\n", "  <reports/>"] {
+            assert_eq!(parse(text).unwrap_err(), NOT_JSON);
+        }
+        assert_eq!(parse(&NOT_JSON[NOT_JSON.find('{').unwrap()..]).unwrap().reports.len(), 1);
+        assert!(parse("\n\n{\"slave\":\n}").unwrap_err().contains("line 4"));
+        assert_eq!(parse(" \n").unwrap_err(), "no reports found");
+    }
+
+    #[test]
+    fn only_a_time_more_than_two_days_ahead_causes_a_warning() {
+        let now = Moment("2027-01-06T00:00:00Z".parse::<Timestamp>().unwrap().millis());
+        for (time, warns) in [
+            ("2027-01-05T12:00:00Z", false),
+            ("2027-01-07T12:00:00Z", false),
+            ("2027-01-08T00:00:00Z", false),
+            ("2027-01-08T00:00:01Z", true),
+            ("2027-05-01T12:00:00+0000", true),
+            ("next year", false),
+        ] {
+            let report = Report { time: Some(time.to_owned()), ..Report::default() };
+            assert_eq!(future_warning(&[Report::default(), report], now).is_some(), warns, "{time}");
+        }
     }
 }

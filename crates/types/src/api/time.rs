@@ -23,6 +23,17 @@ impl Timestamp {
         Timestamp(DateTime::from_timestamp_millis(ms.min(LAST_MS).cast_signed()).unwrap_or_default())
     }
 
+    /// Parses the time of a report: RFC 3339 with any offset, which may lack its colon as in `date +%z`.
+    ///
+    /// # Errors
+    /// Fails if the text is not such a time.
+    pub fn parse_lenient(text: &str) -> Result<Timestamp, ParseError> {
+        text.parse().or_else(|error| {
+            let (start, minutes) = text.split_at_checked(text.len().saturating_sub(2)).ok_or(error)?;
+            format!("{start}:{minutes}").parse()
+        })
+    }
+
     /// Returns the milliseconds since the Unix epoch, or 0 for an earlier time.
     #[must_use]
     pub fn millis(self) -> u64 {

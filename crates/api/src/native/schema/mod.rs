@@ -4,7 +4,6 @@
 mod pool;
 mod usage;
 
-use chrono::DateTime;
 pub use pool::*;
 use quartermaster_core::codec;
 use quartermaster_core::domain::name::Name;
@@ -50,12 +49,8 @@ pub struct TimeError(String);
 /// # Errors
 /// Fails if the text is not an RFC 3339 time.
 pub fn moment(text: &str) -> Result<Moment, TimeError> {
-    let time = DateTime::parse_from_rfc3339(text).or_else(|error| {
-        let (start, minutes) = text.split_at_checked(text.len().saturating_sub(2)).ok_or(error)?;
-        DateTime::parse_from_rfc3339(&format!("{start}:{minutes}"))
-    });
-    let time = time.map_err(|_reason| TimeError(text.to_owned()))?;
-    Ok(Moment(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
+    let time = Timestamp::parse_lenient(text).map_err(|_reason| TimeError(text.to_owned()))?;
+    Ok(Moment(time.millis()))
 }
 
 /// Text that is interned while it is read. Usually, an earlier request had the same text.
@@ -101,7 +96,7 @@ mod tests {
     fn a_moment_is_written_as_chrono_writes_it() {
         let all = (0..253_402_300_799_999).step_by(7_654_321_987);
         for ms in all.chain([999, 951_782_400_000, 951_868_800_000, 253_402_300_799_999]) {
-            let time = DateTime::from_timestamp_millis(ms).expect("chrono goes further");
+            let time = chrono::DateTime::from_timestamp_millis(ms).expect("chrono goes further");
             let written = time.to_rfc3339_opts(chrono::SecondsFormat::Millis, true);
             assert_eq!(Moment(ms.unsigned_abs()).to_string(), written);
         }
