@@ -408,8 +408,9 @@ groups:
             A slave named `TEAM@HOST` only falls silent with
             [older agents](versions.md#older-agents-and-clients) or before an upgrade is finalized.
 
-            If a slave is gone for good, remove it; its past usage stays in the totals. A slave that has reported usage today cannot
-            be removed until the license day has ended.
+            If a slave is gone for good, remove it; its past usage stays in the totals. Send the period's bills first, because
+            statements then no longer say that its data may be missing. A slave that has reported usage today cannot be removed
+            until the license day has ended.
 
                 quartermaster slave forget SLAVE
                 quartermaster slave forget --silent-for DURATION

@@ -46,7 +46,7 @@ EARLY_RENEWALS = Releases((0, 10), (0, 10))
 WORDING = Releases((0, 1), (0, 6))
 MISSING_DATA = Releases((0, 4), (0, 6))
 ATTENTION_ORDER = Releases((0, 4), (0, 6))
-APPENDED_COLUMNS = Releases((0, 4), (0, 10))
+APPENDED_COLUMNS = Releases((0, 4), (0, 11))
 UNDATED_EXPIRIES = Releases((0, 4), (0, 10))
 
 # Metrics.

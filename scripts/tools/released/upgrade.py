@@ -3,7 +3,8 @@
 Clients report continuously through all three voters, and retry until each report is counted. After each step, every node must
 have counted exactly what was acknowledged, and all must agree on the journal. Nodes are also rolled back while that is possible.
 While both builds run, each transfers leadership to the other and is elected with the other's vote. Then the upgrade is finalized
-while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must still keep a backup.
+while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must still keep a backup,
+and its `report verify` must accept a true-up report.
 
 Each release is upgraded directly. Since 0.3, so is a cluster that has formed from prepared files. As soon as the cluster has
 rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Rules 10 add backlogs and
@@ -274,6 +275,14 @@ class Upgrade:
             )
         say(f"finalizing too early is refused: {result.stderr.strip()}")
 
+        day = cluster_view(self.nodes[0])["day"]
+        correction = ["usage", "adjust", "--slave", "any*", "--day", day, "--undo", "--reason", "too early"]
+        for node in (self.nodes[0], self.nodes[-1]):
+            result = run(self.new, *correction, "--addr", node.api, *self.login_flags[2:], check=False)
+            is_explained = result.returncode != 0 and "upgrade" in result.stderr
+            expect(is_explained, f"{self.named(node)} refuses a correction, and names the upgrade: {result.stderr}")
+            say(f"{self.named(node)} refuses a correction: {result.stderr.strip()}")
+
     def members(self) -> list[dict[str, Any]]:
         """Returns the members as a node of the new build sees them."""
         return sorted(cluster_view(self.nodes[0])["members"], key=lambda member: str(member["name"]))
@@ -320,6 +329,14 @@ class Upgrade:
         run(self.new, "backup", "verify", file, "--ca", self.cluster.ca)
         say(f"the old build keeps a backup: {result.stdout.strip()}")
 
+    def verify_report(self) -> None:
+        """Checks that the old build verifies a true-up report with a withdrawn warning."""
+        file = self.cluster.home / "finalized.tar"
+        run(self.new, "report", "make", "--period", "recent", "--out", file, *self.login_flags)
+        result = run(self.old, "report", "verify", file, "--ca", self.cluster.ca)
+        expect("was withdrawn by a correction" in result.stdout + result.stderr, "the old build shows the withdrawal")
+        say("the old build verifies a report with a withdrawn warning")
+
     def verify(self) -> None:
         """Verifies the journal by comparing the nodes, and then by recomputing it from each directory."""
         run(self.new, "journal", "verify", *self.login_flags)
@@ -341,6 +358,7 @@ class Upgrade:
             self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
             if is_at_least(self.old, (0, 6)):
                 self.save_backup()
+                self.verify_report()
         self.verify()
 
 

@@ -1,5 +1,7 @@
 """Writes of rules 9 and later, which the upgrade soak repeats in every step so that both builds propose and decide them."""
 
+from datetime import date, timedelta
+
 from testkit.checks import expect_equal
 from testkit.client import Client
 from testkit.cluster import Cluster, Member
@@ -98,6 +100,8 @@ class Workload:
             self.send_duplicates(client)
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 15:
             self.accept_expiry(client)
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 16:
+            self.correct_usage(client)
         client.check()
 
         for node in self.cluster.members:
@@ -174,6 +178,17 @@ class Workload:
         client.call(200, "POST", f"/api/v1/licenses/{license_id}/accept-expiry")
         if self.rounds % 2:
             client.call(204, "DELETE", f"/api/v1/licenses/{license_id}/accept-expiry")
+
+    def correct_usage(self, client: Client) -> None:
+        """Takes a pool over yesterday's quota, and withdraws the warning by correcting the slave."""
+        name = f"corrected-{self.rounds}"
+        day = str(date.fromisoformat(client.call(200, "GET", "/api/v1/cluster")["day"]) - timedelta(days=1))
+        gates.create_pool(client, 201, name)
+        client.report(f"{name}@relay", 1, 5000, time=f"{day}T12:00:00Z")
+
+        correction = {"slaves": [f"{name}@relay"], "from": day, "to": day, "set_bytes": 0}
+        result = client.call(200, "PUT", "/api/v1/usage/adjustments/slaves", correction, quartermaster_reason="wrong unit")
+        expect_equal([row["warning"] for row in result.get("days", [])], ["withdrawn"], "the corrected warning")
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""

@@ -8,6 +8,7 @@ mod attention_metrics;
 mod changes;
 mod conditions;
 mod console;
+pub(crate) mod corrections;
 mod dialect_errors;
 mod enum_parameters;
 mod estate;

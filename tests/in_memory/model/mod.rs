@@ -2,6 +2,7 @@
 
 mod acceptances;
 mod cases;
+mod corrections;
 pub(crate) mod history;
 mod pair;
 mod reference;

@@ -101,6 +101,10 @@ pub(crate) struct Day {
     /// Slave, pool and bytes of each report.
     pub reports: Vec<(&'static str, Option<usize>, u64)>,
     pub late_bytes: u64,
+    /// The bytes that have arrived for each pool after the day was final.
+    pub late_usage: BTreeMap<Option<usize>, u64>,
+    /// By slave, and the pool that it was counted in.
+    pub corrections: BTreeMap<(&'static str, Option<usize>), Correction>,
     /// The quotas of pools that can no longer change.
     shares: BTreeMap<usize, u64>,
     /// The pool of each slave by its last report.
@@ -118,6 +122,35 @@ impl Day {
     pub(crate) fn used(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
         self.reports.iter().filter(|(slave, pool, _)| fits(slave, *pool)).map(|(.., bytes)| bytes).sum()
     }
+
+    /// The usage with the figures that were set, but in the pools that it was counted in.
+    pub(crate) fn amended(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
+        let changes = self.corrections.iter().filter(|((slave, pool), _)| fits(slave, *pool));
+        self.used(&fits).checked_add_signed(changes.map(|(_, it)| it.change).sum()).expect("not below zero")
+    }
+
+    /// Like [`Day::amended`], but in the pools that it was moved to.
+    pub(crate) fn corrected(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
+        let moves = self.corrections.iter().filter_map(|((slave, from), it)| {
+            let (to, bytes) = it.moved?;
+            Some(bytes * (i64::from(fits(slave, Some(to))) - i64::from(fits(slave, *from))))
+        });
+        self.amended(&fits).checked_add_signed(moves.sum()).expect("not below zero")
+    }
+
+    /// The corrected usage of some pools, and their late usage.
+    pub(crate) fn billed(&self, fits: impl Fn(Option<usize>) -> bool) -> u64 {
+        let late = self.late_usage.iter().filter(|(pool, _)| fits(**pool));
+        self.corrected(|_, pool| fits(pool)) + late.map(|(_, bytes)| bytes).sum::<u64>()
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Correction {
+    /// The difference between the figure that was set and what had been reported by then.
+    pub change: i64,
+    /// A pool, and the bytes that were moved to it.
+    pub moved: Option<(usize, i64)>,
 }
 
 /// A seat, or a place in the queue.
@@ -334,8 +367,14 @@ impl Model {
         self.days[day].used(|_, pool| pool.is_some_and(|pool| self.pools[pool].stack == stack))
     }
 
+    /// Today's overage follows the reports until midnight, whatever has been corrected.
     pub(crate) fn is_over(&self, day: usize, pool: usize) -> bool {
         let used = self.pool_used(day, pool);
+        used > 0 && used > self.share(day, pool) && (day == self.today() || self.deserves_warning(day, pool))
+    }
+
+    pub(crate) fn deserves_warning(&self, day: usize, pool: usize) -> bool {
+        let used = self.pool_used(day, pool).min(self.days[day].amended(|_, counted| counted == Some(pool)));
         used > 0 && used > self.share(day, pool)
     }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::history::SLAVES;
 use super::pair::{Pair, license_id};
 use super::reference::{DAY, License, Model, written};
-use super::true_up::{STACKS, difference, pool_rows, seat_row};
+use super::true_up::{STACKS, difference, seat_row};
 
 /// Some fields of each item, with blanks between them.
 pub(super) fn lines(items: &Value, fields: &str) -> Vec<String> {
@@ -130,7 +130,11 @@ impl Pair {
             format!("{slave} {pool} {} {}", found["pools"][pool]["used_bytes"], found["pools"][pool]["quota_bytes"])
         });
         let model = &self.model;
-        let line = |slave| model.pool_of(slave).map(|pool| format!("{slave} {}", pool_line(model, pool)));
+        let line = |slave| {
+            let (pool, today) = (model.pool_of(slave)?, model.today());
+            let used = model.days[today].billed(|other| other == Some(pool));
+            Some(format!("{slave} {} {used} {}", model.pools[pool].name, model.share(today, pool)))
+        };
         let expected = SLAVES.map(|slave| line(slave).unwrap_or_else(|| slave.to_owned()));
         self.check("status", "headroom", found.into(), expected.into());
     }
@@ -164,21 +168,37 @@ impl Pair {
         let (model, first) = (&self.model, self.model.today().saturating_sub(35));
         let [mut pools, mut stacks, mut slaves] = [(); 3].map(|()| Vec::new());
         for (index, day) in model.days.iter().enumerate().skip(first) {
-            pools.extend(pool_rows(model, index));
-            let used = STACKS.map(|stack| (stack, model.stack_used(index, stack))).into_iter().filter(|it| it.1 > 0);
-            stacks
-                .extend(used.map(|(stack, used)| format!("{} {stack} {used} {}", day.date, model.quota(index, stack))));
-            let used = SLAVES.map(|slave| (slave, day.used(|by, _| by == slave))).into_iter().filter(|it| it.1 > 0);
-            slaves.extend(used.map(|(slave, used)| format!("{} {slave} {used}", day.date)));
+            // A day has a quota only for those that have reported.
+            let row = |name: &str, fits: &dyn Fn(Option<usize>) -> bool, quota: &dyn Fn() -> u64| {
+                let billed = Some(day.billed(fits)).filter(|billed| *billed > 0)?;
+                let quota = (day.used(|_, pool| fits(pool)) > 0).then(quota);
+                Some(format!("{} {name} {billed} {}", day.date, json!(quota)))
+            };
+            for (pool, at) in model.pools.iter().zip(0..) {
+                pools.extend(row(&pool.name, &|other| other == Some(at), &|| model.share(index, at)));
+            }
+            for stack in STACKS {
+                let fits = |pool: Option<usize>| pool.is_some_and(|pool| model.pools[pool].stack == stack);
+                stacks.extend(row(stack, &fits, &|| model.quota(index, stack)));
+            }
+            let used = SLAVES.map(|slave| (slave, day.corrected(|by, _| by == slave))).into_iter();
+            slaves.extend(used.filter(|it| it.1 > 0).map(|(slave, used)| format!("{} {slave} {used}", day.date)));
         }
+        let model_has_no_corrections = model.days.iter().all(|day| day.corrections.is_empty());
         let (from, all) = (model.days[first].date, "name used_bytes quota_bytes");
         for (by, fields, expected) in
             [("pool", all, pools), ("stack", all, stacks), ("slave", "name used_bytes", slaves)]
         {
-            let history = self.get(&format!("usage/days?by={by}&from={from}&{query}")).await;
+            let mut history = self.get(&format!("usage/days?by={by}&from={from}&{query}")).await;
+            let days = history["days"].as_array_mut().expect("days").iter_mut();
+            for row in days.flat_map(|day| day["rows"].as_array_mut().expect("rows")) {
+                row.as_object_mut().expect("a row").entry("quota_bytes").or_insert(Value::Null);
+            }
             let found = history["days"].as_array().expect("days").iter().flat_map(|day| {
+                // A correction can leave a row without usage.
                 lines(&day["rows"], fields)
                     .into_iter()
+                    .filter(|row| row.split(' ').nth(1) != Some("0") || model_has_no_corrections)
                     .map(|row| format!("{} {row}", day["day"].as_str().expect("a day")))
             });
             self.check(view, by, found.collect(), expected);
@@ -203,9 +223,11 @@ impl Pair {
         };
         let quota = model.share(today, index) / 2;
         let expected = (today.saturating_sub(30)..=today).filter_map(|day| {
-            let used = model.days[day].used(|slave, _| model.pool_of(slave) == Some(index));
+            let fits = |slave, _| model.pool_of(slave) == Some(index);
+            let used = model.days[day].used(fits).min(model.days[day].amended(fits));
             // Earlier pools of the same name count, too.
-            let was_over = model.pools.iter().zip(0..).any(|(it, at)| it.name == pool.name && model.is_over(day, at));
+            let was_over =
+                model.pools.iter().zip(0..).any(|(it, at)| it.name == pool.name && model.deserves_warning(day, at));
             let (date, over) = (model.days[day].date, used > quota);
             (was_over || over).then(|| format!("{} {date} {used} {quota} {was_over} {over}", pool.name))
         });

@@ -40,6 +40,7 @@ pages! {
     history: "docs/guides/history.md",
     license_apis: "docs/guides/license-apis.md",
     licenses: "docs/guides/licenses.md",
+    pools: "docs/guides/pools.md",
     schedulers: "docs/guides/schedulers.md",
     seats: "docs/guides/seats.md",
     sign_in_jobs: "docs/guides/sign-in-jobs.md",

@@ -2,6 +2,7 @@
 
 mod agent;
 mod budgets;
+mod corrections;
 mod days;
 mod pools;
 mod report_files;

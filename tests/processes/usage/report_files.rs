@@ -29,4 +29,9 @@ fn a_report_that_may_be_misread_causes_a_warning_but_still_counts() {
     send("swapped.json", report(3, "time", 90)).succeeds().prints_to_stderr("more than two days ahead");
     send("table.csv", "slave,bytes\na,1\n".to_owned()).exits(2).prints_to_stderr("expected JSON");
     assert_eq!(cluster.used("auto_generated_pool_enterprise"), 3);
+
+    // The hint after a duplicate must not make cron send a mail.
+    let repeated = send("right.json", report(1, "time", 1));
+    assert_eq!(repeated.succeeds().prints("--set SIZE").stderr(), "");
+    assert!(!cluster.run("usage report --file right.json -o csv").stdout().contains("--set"));
 }

@@ -13,7 +13,7 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
 
 use super::handlers::account::{oidc, user_group};
-use super::handlers::accounting::{adjustment, renewal, statement};
+use super::handlers::accounting::{adjustment, correction, renewal, statement};
 use super::handlers::cluster::{backup, settings};
 use super::handlers::gate::agent;
 use super::handlers::journal::audit;
@@ -394,6 +394,13 @@ pub static ROUTES: &[Route] = &[
     async_route("PUT", "/api/v1/usage/adjustments", MANAGE_CLUSTER, |call| Box::pin(adjustment::put(call)))
         .operation("adjustUsage", "Correct a pool's usage on a day; requires the Quartermaster-Reason header")
         .request(one::<schema::NewAdjustment>()),
+    async_route("PUT", "/api/v1/usage/adjustments/slaves", MANAGE_CLUSTER, |call| Box::pin(correction::put(call)))
+        .operation(
+            "correctUsage",
+            "Set or move the usage of slaves; requires the Quartermaster-Reason header, and manage_trust to set a figure",
+        )
+        .request(one::<schema::NewCorrection>())
+        .response(one::<schema::CorrectedUsage>()),
     sync_route("GET", "/api/v1/usage/days", VIEW, history::days)
         .operation("usageDays", "Show daily usage, grouped by pool, slave or another dimension")
         .for_owners()

@@ -1,6 +1,7 @@
 //! The commands for statements, renewals and adjustments.
 
 pub(super) mod adjustment;
+mod correction;
 mod missing_data;
 pub(super) mod period;
 pub(super) mod renewal;

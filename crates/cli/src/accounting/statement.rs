@@ -129,7 +129,7 @@ fn adjustments(head: &str, adjustments: &[UsageAdjustment]) -> String {
             pool,
             format_cell(&adjustment.index, Kind::Plain),
             adjustment.change(),
-            plain(&adjustment.reason),
+            plain(&adjustment.explanation()),
         ]
     });
     grid(&["DAY", "POOL", "INDEX", head, "REASON"], rows.collect(), &[3])

@@ -65,6 +65,9 @@ pub(super) enum SlaveCommand {
         to: String,
     },
     /// Remove retired slaves; their usage remains in the totals
+    ///
+    /// Do this only after you have sent the period's bills. Statements no longer say that a removed slave's data is
+    /// missing, so a host that has failed looks as if it had been retired.
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
         /// Slave GUID or label

@@ -1,7 +1,7 @@
 //! `usage history` and `usage changes`: daily usage, top consumers and week-over-week changes.
 //!
-//! A day's usage can change afterwards, through an adjustment or through late usage. Only the figures by pool or stack
-//! include those changes. The others list the affected days as unadjusted.
+//! A day's usage can change afterwards, through an adjustment, a correction or late usage. Only the figures by pool or
+//! stack include all of those changes. The others list the days whose changes they lack as unadjusted.
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};

@@ -36,6 +36,10 @@ Examples:
   quartermaster usage hours
   quartermaster usage changes --by sourcetype";
 
+const DUPLICATE_HINT: &str = "\
+A duplicate is not counted again. If the first report was wrong, correct it with `usage adjust --slave SLAVE --set SIZE`.
+";
+
 /// The levels that a license can limit.
 const LICENSED_LEVELS: [&str; 5] = ["shards", "ram_shards", "flash_shards", "nodes", "resource_units"];
 /// Maximum number of reports per request.
@@ -56,7 +60,7 @@ pub(super) enum UsageCommand {
     Hours,
     /// Show the largest changes compared with the same day a week earlier
     Changes(Changes),
-    /// Correct wrongly reported usage in statements, the renewal view and gates
+    /// Correct the usage of a slave or a pool, or bill a slave's past usage to another pool
     Adjust(Adjust),
 }
 
@@ -291,6 +295,11 @@ fn show(out: Output, output: &Results) -> Result<(), Failure> {
         let table = out.table(&results.iter().map(|result| json!(result)).collect::<Vec<Value>>(), &RESULT);
         let rows = table.split_once('\n').map_or("", |(_head, rows)| rows);
         out.text(if index == 0 { &table } else { rows })?;
+    }
+
+    // A nightly job repeats reports on purpose, and cron would mail anything on standard error.
+    if out.is_table() && output.results.iter().any(|result| result.status == "duplicate") {
+        out.text(DUPLICATE_HINT)?;
     }
     Ok(())
 }

@@ -10,12 +10,13 @@ use serde_json::json;
 
 use crate::types::{
     AgentCheckIn, BeatRequest, BorrowAnswer, BorrowRequest, CancelWaitingRequest, CancelledWaiting, CheckoutRequest,
-    Cluster, ExpiringLicense, GateOpening, GrantRequest, Group, GroupLinks, IdTokenRequest, Key, License, LoginAnswer,
-    LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader,
-    NewPassword, NewPool, NewReservation, NewSeatBinding, NewSeatLimit, NewTicket, NewToken, NewUser, NewUserGroup,
-    NoticeReceipt, NoticeReport, Page, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup,
-    Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, SourceReading,
-    Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
+    Cluster, CorrectedUsage, ExpiringLicense, GateOpening, GrantRequest, Group, GroupLinks, IdTokenRequest, Key,
+    License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment, NewChoice,
+    NewCorrection, NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding, NewSeatLimit,
+    NewTicket, NewToken, NewUser, NewUserGroup, NoticeReceipt, NoticeReport, Page, PeopleMove, Pool, PoolChanges,
+    ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings,
+    SettingsChanges, Slave, SlaveChanges, SourceReading, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup,
+    UserGroupChanges,
 };
 use crate::{BacklogReport, Client, ClientError, Report, Request};
 
@@ -206,9 +207,14 @@ writes! {
         Request::patch(["pools", name]).json(changes)
     }
 
-    /// Corrects the usage of a day. This requires a reason for the journal, which `Client::with_reason` sets.
+    /// Adjusts a pool's usage of a day. This requires a reason for the journal, which `Client::with_reason` sets.
     fn adjust_usage(adjustment: &NewAdjustment) {
         Request::put(["usage", "adjustments"]).json(adjustment)
+    }
+
+    /// Sets or moves the usage of slaves, or removes such corrections. Like [`Client::adjust_usage`], it requires a reason.
+    fn correct_usage(correction: &NewCorrection) -> CorrectedUsage {
+        Request::put(["usage", "adjustments", "slaves"]).json(correction)
     }
 
     /// Keeps a pool's gate open for a time, so that its logs pass even if its budget is spent.

@@ -62,7 +62,7 @@ fn split_anchor(target: &str) -> (&str, &str) {
 pub(crate) fn page_about(screen: &str) -> String {
     address(match screen {
         "licenses" => "docs/guides/licenses.md",
-        "pools" => "docs/concepts.md",
+        "pools" => "docs/guides/pools.md",
         "usage" => "docs/reference/reporting.md",
         "seats" => "docs/guides/seats.md",
         "sources" => "docs/guides/sources.md",

@@ -125,6 +125,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     };
     let top_slaves = largest("slave").await;
     let top_sourcetypes = largest("sourcetype").await;
+    let (chart, corrections) = usage::of_pool(visit, name).await;
 
     Ok(Page::new("pools", name)
         .lead(&pool.description)
@@ -135,7 +136,8 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .actions(visit.actions(if pool.fixed { &[] } else { &[ActionId::DeletePool] }, name))
         .section(own_items::of(visit, Topic::Pool, &[name]).await)
         .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(unallocated_tile))))
-        .section(usage::of_pool(visit, name).await.links(usage_link))
+        .section(chart.links(usage_link))
+        .section(corrections)
         .section(has_breakdown.then(|| top::days(visit, &pool.warning_days)))
         .section(top_slaves)
         .section(top_sourcetypes)
@@ -190,12 +192,14 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         ("Disabled features", Cell::names(disabled_features)),
     ];
 
+    let (chart, corrections) = usage::of_slave(visit, id).await;
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
         .actions(visit.actions(&[ActionId::MoveSlave, ActionId::LabelSlave, ActionId::ForgetSlave], id))
         .section(own_items::of_slave(visit, &slave).await)
         .section(Section::new("Slave").half().block(Block::facts(facts)))
-        .section(usage::of_slave(visit, id).await.half()))
+        .section(chart.half())
+        .section(corrections))
 }
 
 /// Lists the slaves of one pool, or all slaves if `pool` is empty.

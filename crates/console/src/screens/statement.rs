@@ -196,7 +196,7 @@ fn indexes(statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.indexes.len(), MAX_ROWS, "indexes"))
 }
 
-fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
+pub(super) fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
     if entries.is_empty() {
         return None;
     }
@@ -209,7 +209,7 @@ fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
             Cell::text(adjustment.day.to_string()),
             pool,
             Cell::figure(adjustment.change()),
-            Cell::text(&adjustment.reason),
+            Cell::text(adjustment.explanation()),
         ]
     });
     let section = Section::new(title)

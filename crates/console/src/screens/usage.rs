@@ -11,7 +11,7 @@ use quartermaster_types::api::{
     Date, DayState, PeriodPreset, Timestamp, Topic, UsageChanges, UsageHistory, UsageHours, UsageRow, unadjusted_note,
 };
 
-use super::{own_items, period, pools, totals};
+use super::{own_items, period, pools, statement, totals};
 use crate::api::{Problem, Result};
 use crate::forms;
 use crate::url::Url;
@@ -181,8 +181,9 @@ fn sum(bytes: impl Iterator<Item = u64>) -> u64 {
     bytes.fold(0, u64::saturating_add)
 }
 
-/// Charts a pool's usage, split by sourcetype if the cluster keeps that for the selected period.
-pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
+/// Charts a pool's usage, split by sourcetype if the cluster keeps that for the selected period. Also returns the
+/// period's corrections, if it has any.
+pub(super) async fn of_pool(visit: &Visit, name: &str) -> (Section, Option<Section>) {
     let period = period::days(visit);
     let (first_day, _) = period;
     let age = (visit.clock.days_ago(0).0 - first_day.0).num_days();
@@ -190,28 +191,36 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
 
     let chart = async {
         if !is_split {
-            return Ok((single_series_chart(&days(visit, period, "pool", Selection::Name(name)).await?), None));
+            let history = days(visit, period, "pool", Selection::Name(name)).await?;
+            return Ok((single_series_chart(&history), history));
         }
         let history = days(visit, period, "sourcetype", Selection::Pool(name)).await?;
         let chart = stacked_chart(&history, &quotas(visit, &history, name).await?);
-        Ok::<_, Problem>((chart, unadjusted_note(&history.unadjusted_days)))
+        Ok::<_, Problem>((chart, history))
     };
 
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
     match chart.await {
-        Ok((chart, note)) => section.block(chart).blocks(note.map(Block::text)),
-        Err(problem) => section.block(problem),
+        Ok((chart, history)) => {
+            let note = unadjusted_note(&history.unadjusted_days);
+            (section.block(chart).blocks(note.map(Block::text)), corrections(&history))
+        }
+        Err(problem) => (section.block(problem), None),
     }
 }
 
-/// Charts a slave's usage.
-pub(super) async fn of_slave(visit: &Visit, id: &str) -> Section {
+/// Like [`of_pool`], for a slave.
+pub(super) async fn of_slave(visit: &Visit, id: &str) -> (Section, Option<Section>) {
     let period = period::days(visit);
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
     match days(visit, period, "slave", Selection::Name(id)).await {
-        Ok(history) => section.block(single_series_chart(&history)).blocks(remarks(&history)),
-        Err(problem) => section.block(problem),
+        Ok(history) => (section.block(single_series_chart(&history)).blocks(remarks(&history)), corrections(&history)),
+        Err(problem) => (section.block(problem), None),
     }
+}
+
+fn corrections(history: &UsageHistory) -> Option<Section> {
+    statement::adjustments("Corrections", &history.corrections)
 }
 
 /// Charts a stack's usage against its quota.

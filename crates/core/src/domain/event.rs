@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::account::oidc::OidcEvent;
 use super::account::user::{Right, Token, User};
 use super::accounting::adjustment::Adjustment;
+use super::accounting::correction::UsageCorrected;
 use super::accounting::notice::NoticeEvent;
 use super::cluster::backup::BackupEvent;
 use super::cluster::node::{NodeAddress, Ticket};
@@ -230,7 +231,7 @@ pub enum Event {
     Oidc(Box<OidcEvent>),
     /// An event about gates or their agents.
     Gate(Box<GateEvent>),
-    /// A manual correction of a day's usage was stored. A correction of zero bytes removes the earlier one.
+    /// An adjustment of a pool's usage was stored. One of zero bytes removes the earlier one.
     UsageAdjusted(Arc<Adjustment>),
     /// A usage report for a day that is too old for ordinary reports was counted or refused.
     LateUsageReported(Box<LateUsageReported>),
@@ -240,6 +241,8 @@ pub enum Event {
     ExpiryAccepted { license: LicenseId, acceptance: Arc<Acceptance> },
     /// The acceptance of a license's expiry was withdrawn.
     AcceptanceWithdrawn { license: LicenseId },
+    /// The usage of slaves was set or moved, or such corrections were removed.
+    UsageCorrected(Box<UsageCorrected>),
 }
 
 /// A usage report and its result.

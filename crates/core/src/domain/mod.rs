@@ -18,7 +18,7 @@
 //! Each module defines the terms of its subject, which the other modules and crates use without explanation:
 //!
 //! - [`account`]: logins, tokens and rights, and in [`account::oidc`], providers, people and trust rules;
-//! - [`accounting`]: statements, adjustments and notices;
+//! - [`accounting`]: statements, adjustments, corrections and notices;
 //! - [`engine`]: audit and bulk records, their hash chains, and idempotency keys;
 //! - [`gate`]: gates, counters and check-ins;
 //! - [`license`]: terms, series, groups, sites and violations;
@@ -133,6 +133,7 @@ fn decide_command<'a>(
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
         Command::Gate(command) => gate::decide(state, actor, command),
         Command::AdjustUsage(request) => accounting::adjustment::adjust(state, request),
+        Command::CorrectUsage(request) => accounting::correction::correct(state, &actor.user, request),
         Command::ReportNotices(request) => accounting::notice::report(state, &actor.user, request),
         Command::Source(command) => source::decide(state, actor, command),
         // The inner command is decided first, so that its "not found" can take precedence over a failed condition.
@@ -200,13 +201,15 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::TicketsEnded { nodes } => cluster::node::tickets_ended(state, nodes),
         Event::NodeJoined { node, address } => cluster::node::joined(state, *node, address),
         Event::NodeRemoved { node } => cluster::node::removed(state, *node),
-        Event::StateMarked | Event::DaySettled { .. } => {}
+        Event::DaySettled { day, totals } => accounting::withdrawal::day_settled(state, *day, totals),
+        Event::StateMarked => {}
         Event::Seat(event) => seat::evolve(state, event),
         Event::UserGroupPut { name, roles } => account::user_group::put_roles(state, name, roles),
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
         Event::Gate(event) => gate::evolve(state, event),
         Event::UsageAdjusted(adjustment) => accounting::adjustment::adjusted(state, adjustment),
+        Event::UsageCorrected(event) => accounting::correction::corrected(state, event),
         Event::Notice(event) => accounting::notice::evolve(state, event),
         Event::Source(event) => source::evolve(state, event),
         Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
@@ -228,6 +231,7 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     accounting::lost::close_day(state, &closed.calendar);
     usage::day::closed(state, closed);
     accounting::adjustment::forget_old(state);
+    accounting::correction::forget_old(state);
     accounting::late_usage::forget_old(state);
     accounting::notice::forget_old(state);
     accounting::forgotten::forget_old(state);

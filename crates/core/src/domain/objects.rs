@@ -1,10 +1,13 @@
 //! Lists the objects that each event concerns. The names in record lists, journal searches and explanations are all
 //! derived from this list. It is not stored, so it can change without a new rules version.
 
+use std::collections::BTreeSet;
+
 use smallvec::{SmallVec, smallvec};
 
 use self::Relation::{Affected, Context, Main, Mentioned};
 use super::account::oidc::OidcEvent;
+use super::accounting::correction::UsageCorrected;
 use super::accounting::notice::NoticeEvent;
 use super::cluster::backup::BackupEvent;
 use super::cluster::policy::Policy;
@@ -131,6 +134,7 @@ impl Event {
             Event::ReportCounted(report) => of_report(report),
             Event::LateUsageReported(late) => of_report(&late.report),
             Event::UsageAdjusted(adjustment) => only(Object::Pool(&adjustment.pool_name)),
+            Event::UsageCorrected(corrected) => of_correction(corrected),
             Event::DayClosed(closed) => {
                 smallvec![(Main, Object::Day(closed.day)), (Mentioned, Object::OverQuota(&closed.totals))]
             }
@@ -207,6 +211,16 @@ fn of_report(report: &ReportCounted) -> Objects<'_> {
         Some(pool) => smallvec![(Main, slave), (Affected, stack), (Mentioned, Object::PoolUid(pool))],
         None => smallvec![(Main, slave), (Mentioned, stack)],
     }
+}
+
+fn of_correction(event: &UsageCorrected) -> Objects<'_> {
+    let slaves: BTreeSet<&SlaveId> = event.usage.iter().map(|(usage, _)| &usage.slave).collect();
+    let pools: BTreeSet<PoolUid> =
+        event.usage.iter().filter_map(|(usage, _)| usage.pool).chain(event.move_to).collect();
+
+    let relations = std::iter::once(Main).chain(std::iter::repeat(Mentioned));
+    let slaves = relations.zip(slaves.into_iter().map(Object::Slave));
+    slaves.chain(pools.into_iter().map(|pool| (Mentioned, Object::PoolUid(pool)))).collect()
 }
 
 fn of_seat(event: &SeatEvent) -> Objects<'_> {

@@ -296,5 +296,7 @@ predicates! {
     RULES_16 {
         /// A license inherits the acceptance of an expiry only if it grants no more than the accepted ones that it replaces.
         limits_inherited_acceptances,
+        /// An operator can set or move a slave's usage of a day.
+        corrects_slaves,
     }
 }

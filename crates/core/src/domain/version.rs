@@ -102,6 +102,7 @@ impl<'a> VersionedObject<'a> {
             | Command::Source(_)
             | Command::Gate(_)
             | Command::AdjustUsage(_)
+            | Command::CorrectUsage(_)
             | Command::ReportNotices(_)
             | Command::ReportLateUsage { .. } => None,
         }

@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use quartermaster_core::domain::accounting::adjustment::{AdjustUsage, Adjustment, Target};
+use quartermaster_core::domain::accounting::correction::{Author, CorrectUsage, SlaveDay, UsageCorrected};
 use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::accounting::withdrawal::{Meter, Withdrawal};
 use quartermaster_core::domain::accounting::{MAX_DAYS, MAX_ROWS};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::{DayUse, Event};
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::name::Map;
+use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::time::Day;
+use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection::accounting::statement::{Period, SeatDays, split};
 use quartermaster_testkit::world::{DAY_MS, World, seats};
 
@@ -26,6 +28,31 @@ pub(crate) fn sample_command() -> Command {
 pub(crate) fn sample_event() -> Event {
     let target = Target { day: Day(7), pool: Some(2), index: Some("main".into()) };
     Event::UsageAdjusted(Adjustment { target, pool_name: "web".into(), bytes: -5, reason: "typo".into() }.into())
+}
+
+pub(crate) fn sample_correction() -> (Command, Event) {
+    let usage = vec![(SlaveDay { day: Day(7), slave: "web-1".into(), pool: Some(2) }, 50)];
+    let (set, index, reason) = (Some(5), Some("main".into()), Name::from("typo"));
+    let request = CorrectUsage {
+        usage: usage.clone(),
+        set,
+        index: index.clone(),
+        move_to: Some("shop".into()),
+        reason: reason.clone(),
+    };
+
+    let withdrawal = |meter| Withdrawal {
+        day: Day(7),
+        meter,
+        usage: DayUse { used_bytes: 50, quota_bytes: 10 },
+        by: "ann".into(),
+        at: Moment(9),
+        is_in_force: true,
+    };
+    let withdrawals = [Meter::Pool(2), Meter::Stack("enterprise".into())].map(withdrawal).into();
+    let author = Author { user: "ann".into(), at: Moment(9), reason };
+    let event = UsageCorrected { usage, set, index, move_to: Some(3), author, withdrawals };
+    (Command::CorrectUsage(Box::new(request)), Event::UsageCorrected(Box::new(event)))
 }
 
 fn world() -> World {

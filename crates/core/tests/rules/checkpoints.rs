@@ -2,6 +2,7 @@
 //! chunk, which the replica's `tests/released.rs` checks.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
+use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::Outcome;
@@ -10,7 +11,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Level;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, State};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, restore, system};
@@ -105,6 +106,31 @@ fn state_under_rules_15() -> State {
     world.ledger.state
 }
 
+/// Returns a state with a correction of a final day, which has withdrawn its warning.
+fn state_under_rules_16() -> State {
+    let mut world = World::licensed_under(RULES_16, 100);
+    let day = world.ledger.state.calendar.today;
+    world.run(world.admin(), Command::ReportUsage { reports: [report("web-1", 1, 500)].into() });
+    for _ in 0..4 {
+        world.now += DAY_MS;
+        world.pass();
+    }
+
+    let pool = world.ledger.state.pools.by_name["auto_generated_pool_enterprise"].uid;
+    let usage = vec![(SlaveDay { day, slave: "web-1".into(), pool: Some(pool) }, 500)];
+    let unpooled = vec![(SlaveDay { day, slave: "web-2".into(), pool: None }, 0)];
+    let (index, move_to) = (Some("main".into()), Some("auto_generated_pool_enterprise".into()));
+    for request in [
+        CorrectUsage { usage, set: Some(5), index, move_to: None, reason: "typo".into() },
+        CorrectUsage { usage: unpooled, set: Some(7), index: None, move_to, reason: "lost".into() },
+    ] {
+        let outcome = world.run(world.admin(), Command::CorrectUsage(Box::new(request)));
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    }
+    assert!(!world.ledger.state.pools.has_warnings);
+    world.ledger.state
+}
+
 /// The first release's checkpoint. Earlier numbers were of builds before it.
 const FIRST_CHECKPOINT: usize = 8;
 
@@ -140,11 +166,14 @@ fn every_checkpoint_that_was_ever_written_is_loaded_and_written_again_unchanged(
 }
 
 #[test]
-fn the_checkpoint_of_rules_15_is_loaded_and_written_again_unchanged() {
-    let state = state_under_rules_15();
-    let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
-    let golden: Vec<_> = golden_lines("checkpoint-rules-15", &today).into_iter().map(|(_, chunk)| chunk).collect();
+fn the_checkpoints_of_later_rules_are_loaded_and_written_again_unchanged() {
+    for (name, state) in
+        [("checkpoint-rules-15", state_under_rules_15()), ("checkpoint-rules-16", state_under_rules_16())]
+    {
+        let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
+        let golden: Vec<_> = golden_lines(name, &today).into_iter().map(|(_, chunk)| chunk).collect();
 
-    assert_eq!(encode_chunks(&state).collect::<Vec<_>>(), golden);
-    assert!(load(&golden) == state, "the checkpoint is of the state that it was written from");
+        assert_eq!(encode_chunks(&state).collect::<Vec<_>>(), golden, "{name}");
+        assert!(load(&golden) == state, "{name} is of the state that it was written from");
+    }
 }

@@ -184,6 +184,7 @@ fn events() -> Vec<Event> {
     .chain([
         Event::ExpiryAccepted { license: id, acceptance: acceptance().into() },
         Event::AcceptanceWithdrawn { license: id },
+        crate::accounting::sample_correction().1,
     ])
     .collect()
 }
@@ -351,7 +352,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 10] {
+fn batches() -> [(&'static str, Vec<u8>); 11] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -402,6 +403,7 @@ fn batches() -> [(&'static str, Vec<u8>); 10] {
         batch(crate::gates::sample_commands()),
         batch(crate::surveys::sample_commands()),
         batch(vec![crate::replacement::instead_of(&["old"], license("new", 5)), crate::accounting::sample_command()]),
+        batch(vec![crate::accounting::sample_correction().0]),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

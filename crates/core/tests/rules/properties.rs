@@ -108,9 +108,11 @@ fn chain(world: &World) {
         assert_eq!((stored.seq, record.seq), (seq, seq));
         assert!(record.at >= at, "time never goes back");
         at = record.at;
-        // Unlike a node, a history also logs acceptances under older rules, which must refuse them without a panic.
+        // Unlike a node, a history also logs newer commands under older rules, which must refuse them without a panic.
         if let Outcome::Refused(Refusal::RuleBroken { what }) = &record.outcome {
-            assert!(*what == Word::NEEDS_RULES_15 && !rules.accepts_expiries(), "{record:?}");
+            let is_too_early = (*what == Word::NEEDS_RULES_15 && !rules.accepts_expiries())
+                || (*what == Word::NEEDS_RULES_16 && !rules.corrects_slaves());
+            assert!(is_too_early, "{record:?}");
         }
         for event in record.outcome.events().iter() {
             if let Event::ClusterInitialized { rules: adopted, .. } | Event::RulesAdopted { rules: adopted } = event {
@@ -211,6 +213,7 @@ const EVENTS: &[&str] = &[
     "LicenseStarted",
     "LicenseExpired",
     "ExpiryAccepted",
+    "UsageCorrected",
     "WarningsReset",
     "GroupActivated",
     "PoolCreated",

@@ -112,6 +112,7 @@ kinds! {
             .rest("more slaves that a pool lists only by label or in another spelling: #")
             .listed_by("compare the slaves' ids with the pools", "slave list");
         LATE_USAGE = Kind::new("late_usage", NOTE, "Late usage has changed days that were final");
+        USAGE_CORRECTED = Kind::new("usage_corrected", NOTE, "Corrections of slaves have changed days that were final");
         LATE_USAGE_REFUSED = Kind::new("late_usage_refused", WARNING,
             "Late usage was refused, and may be missing from a bill");
     }

@@ -7,6 +7,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Right, TokenKind, UserCommand};
+use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
 use quartermaster_core::domain::cluster::node::{CreateTicket, JoinNode, NodeAddress, NodeCommand, TicketCommand};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
@@ -20,10 +21,10 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
-use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::domain::time::{Day, Moment, NEVER};
 
 use crate::invariants;
-use crate::world::{DAY_MS, World, init, issuer, license, source_description, source_reading, system};
+use crate::world::{DAY_MS, START, World, init, issuer, license, source_description, source_reading, system};
 
 /// One step of a history.
 #[derive(Debug, Clone)]
@@ -48,6 +49,18 @@ const SLAVES: [&str; 5] = ["AA-1", "AA-9", "BB-2", "CC-3", "DD-4"];
 /// Slaves, and patterns that overlap with them and with each other.
 const MEMBERS: [&str; 9] = ["AA-1", "AA-9", "BB-2", "CC-3", "DD-4", "A*", "AA-*", "AA-9*", "B*"];
 const POOLS: [&str; 4] = ["auto_generated_pool_enterprise", "auto_generated_pool_free", "web", "db"];
+
+/// Corrects arbitrary bytes of a slave on one of the first days.
+fn a_correction() -> impl Strategy<Value = Command> {
+    let usage =
+        (0_u32..6, name(&SLAVES), prop::option::of(0_u32..4), 0_u64..100).prop_map(|(day, slave, pool, bytes)| {
+            (SlaveDay { day: Day((START / DAY_MS) as u32 + day), slave, pool }, bytes)
+        });
+    let set = prop::option::of(prop_oneof![0_u64..100, Just(u64::MAX)]);
+    (vec(usage, 0..3), set, prop::option::of(name(&POOLS))).prop_map(|(usage, set, move_to)| {
+        Command::CorrectUsage(Box::new(CorrectUsage { usage, set, index: None, move_to, reason: "typo".into() }))
+    })
+}
 
 fn name(names: &'static [&'static str]) -> impl Strategy<Value = Name> {
     prop::sample::select(names).prop_map(Name::from)
@@ -224,6 +237,7 @@ fn command() -> impl Strategy<Value = Command> {
         1 => jobs::any_license().prop_map(|license| Command::InstallLicense { license: Box::new(license), replaced: None }),
         2 => jobs::any_command(),
         2 => (0_u8..6, prop::bool::weighted(0.2)).prop_map(|(number, undo)| Command::AcceptExpiry { licenses: vec![sha256(&[format!("license {number}").as_bytes()])], undo }),
+        2 => a_correction(),
         4 => a_replacement().prop_map(Command::ReplaceLicense),
         1 => a_replacement().prop_map(|replacement| Command::InstallLicense { license: replacement.license, replaced: None }),
         2 => (any::<bool>(), prop::sample::select(vec!["basic", "trial", "gold", "x"]), any::<bool>()).prop_map(|(basic, kind, acknowledged)| Command::StartGrant(StartGrant {

@@ -120,6 +120,11 @@ events! {
     SlaveForgotten { slave: String }
     /// The usage of a day was corrected.
     UsageAdjusted { adjustment: super::UsageAdjustment }
+    /// The usage of slaves was set or moved. With neither `set_bytes` nor `move_to`, their corrections were removed.
+    UsageCorrected {
+        days: Vec<super::ReportedDay>, set_bytes: Option<u64>, index: Option<String>, move_to: Option<String>,
+        reason: String, withdrawals: Vec<super::Withdrawal>,
+    }
     /// A usage report for a final day was either counted or refused. `pool` and `bytes` are given in both cases.
     LateUsageReported {
         slave: String, sequence: Option<u64>, epoch: String, status: String, reason: Option<String>, day: Date,

@@ -29,9 +29,13 @@ pub struct UsageHistory {
     /// The state of every day up to today, in order; absent before version 0.5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<DayRange>,
-    /// The days whose adjustments or late usage these figures leave out. Only figures by pool or stack include them.
+    /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
+    /// and those by slave include the corrections of slaves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
+    /// The corrections of the slave or the pool that the request names, whether or not these figures include them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub corrections: Vec<UsageAdjustment>,
 }
 
 /// Returns the sentence that explains the `unadjusted_days` of a response, unless there are none.
@@ -135,7 +139,8 @@ pub struct UsageChanges {
     pub kept_from: Date,
     /// The rows, ordered by absolute difference, largest first.
     pub rows: Vec<UsageChange>,
-    /// The days whose adjustments or late usage these figures leave out. Only figures by pool or stack include them.
+    /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
+    /// and those by slave include the corrections of slaves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }
@@ -177,7 +182,8 @@ pub struct UsageTop {
     pub kept_from: Date,
     /// The top consumers, largest first.
     pub rows: Vec<UsageTopRow>,
-    /// The days whose adjustments or late usage these figures leave out. Only figures by pool or stack include them.
+    /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
+    /// and those by slave include the corrections of slaves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }
@@ -226,6 +232,12 @@ pub struct UsageAdjustment {
     /// True for usage that arrived after the day had become final, and false for an operator's adjustment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub late: bool,
+    /// The slave whose usage was corrected; absent for an adjustment of a whole pool.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slave: Option<String>,
+    /// True if the slave's usage was moved from this pool or to it, which changes no index.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub moved: bool,
 }
 
 impl UsageAdjustment {
@@ -233,6 +245,15 @@ impl UsageAdjustment {
     #[must_use]
     pub fn change(&self) -> String {
         format!("{}{}", if self.bytes < 0 { '-' } else { '+' }, crate::quantity::volume(self.bytes.unsigned_abs()))
+    }
+
+    /// Returns the reason, after the slave and the kind of correction if there is one.
+    #[must_use]
+    pub fn explanation(&self) -> String {
+        match &self.slave {
+            Some(slave) => format!("slave {slave} {}: {}", if self.moved { "moved" } else { "corrected" }, self.reason),
+            None => self.reason.clone(),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::super::fixture::{BEGIN, stamp};
 use super::{Desk, between, encode};
+use crate::api::corrections::{correct, request};
 
 /// Pool `web` has used 3 GB on the first day, and another pool 1 GB on the second.
 async fn after_two_days() -> Desk {
@@ -87,6 +88,22 @@ async fn a_pool_page_shows_its_entries_and_the_adjustments_that_it_leaves_out() 
         file.contains("unadjusted_days") && file.trim_end().trim_end_matches('"').ends_with("2026-11-22"),
         "{file}"
     );
+}
+
+#[tokio::test]
+async fn the_pages_of_a_slave_and_both_pools_show_a_correction_with_its_reason() {
+    let desk = after_two_days().await;
+    let pools = ["/ui/pool?name=web", "/ui/pool?name=auto_generated_pool_enterprise"];
+    assert!(!desk.get(pools[0]).await.text.contains("Corrections"));
+
+    let body = request("web-1", json!({"move_to": "auto_generated_pool_enterprise"}));
+    assert_eq!(correct(&desk.cluster, "admin", &body).await.0, 200);
+    for path in [pools[0], pools[1], "/ui/slave?name=web-1", "/ui/statement"] {
+        let page = desk.get(path).await;
+        page.is(200, "slave web-1 moved: ");
+        assert!(page.text.contains("typo") && !page.text.contains("<b>typo"), "{path}");
+    }
+    assert!(!desk.get("/ui/slave?name=web-2").await.text.contains("Corrections"));
 }
 
 #[tokio::test]

@@ -88,6 +88,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::SlaveEdited { slave, label } => ApiEvent::SlaveEdited { slave: slave.into(), label: label.into() },
         Event::SlaveForgotten { slave } => ApiEvent::SlaveForgotten { slave: slave.into() },
         Event::UsageAdjusted(adjusted) => ApiEvent::UsageAdjusted { adjustment: usage_adjustment(&adjusted) },
+        Event::UsageCorrected(corrected) => super::correction::event(*corrected, state),
         Event::Gate(event) => gate::event(*event, state),
         Event::Notice(event) => super::notice::event(*event),
         Event::Source(event) => source::event(event),

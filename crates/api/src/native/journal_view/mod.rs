@@ -3,6 +3,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod correction;
 mod event;
 mod gate;
 mod job;

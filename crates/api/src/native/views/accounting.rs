@@ -1,10 +1,11 @@
-//! Converts adjustments and late usage to their API form.
+//! Converts adjustments, corrections and late usage to their API form.
 //!
-//! The API shows both as a `UsageAdjustment`.
+//! Statements show them all as a `UsageAdjustment`.
 
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::accounting::adjustment::Adjustment;
+use quartermaster_core::domain::accounting::correction::Effect;
 use quartermaster_core::domain::accounting::late_usage::{CountedUsage, RefusedUsage};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
@@ -22,10 +23,26 @@ pub(in crate::native) fn usage_adjustment(adjustment: &Adjustment) -> UsageAdjus
         bytes: *bytes,
         reason: reason.to_string(),
         late: false,
+        slave: None,
+        moved: false,
     }
 }
 
-fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
+pub(in crate::native) fn correction(state: &State, effect: Effect<'_>) -> UsageAdjustment {
+    let Effect { target, slave, bytes, is_move, author } = effect;
+    UsageAdjustment {
+        day: target.day.into(),
+        pool: name_of(state, target.pool),
+        index: target.index.map(Into::into),
+        bytes,
+        reason: author.reason.to_string(),
+        late: false,
+        slave: Some(slave.to_string()),
+        moved: is_move,
+    }
+}
+
+pub(in crate::native) fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
     pool_name(state, pool?).map(ToString::to_string)
 }
 
@@ -37,6 +54,8 @@ pub(in crate::native) fn counted_usage(state: &State, late: &CountedUsage) -> Us
         bytes: late.bytes,
         reason: "late usage".to_owned(),
         late: true,
+        slave: None,
+        moved: false,
     }
 }
 
@@ -64,6 +83,8 @@ pub(in crate::native) fn refused_usage<'a>(
         bytes: i64::try_from(bytes).unwrap_or(i64::MAX),
         reason,
         late: true,
+        slave: None,
+        moved: false,
     });
     rows.collect()
 }

@@ -56,7 +56,7 @@ pub enum Right {
     ReadLicenseText,
     /// Manage users, user groups, roles and other users' tokens.
     ManageUsers,
-    /// Decide which issuer keys are trusted.
+    /// Decide which issuer keys are trusted, and set the figure of a slave's day.
     ManageTrust,
     /// Manage nodes, join tickets, settings and upgrades. Backups also require `manage_users` and `read_license_text`.
     ManageCluster,

@@ -1,17 +1,17 @@
-//! Corrections of wrongly reported usage (since rules version 9).
+//! Adjustments of a pool's wrongly reported usage (since rules version 9).
 //!
 //! An adjustment is stored beside the reported totals and never changes them, because warnings and signed reports rest
 //! on those. A new one replaces the previous one for its target, so a command that runs twice corrects only once.
 //!
 //! For example, if a pool reported 50 GB, an adjustment of -20 GB makes usage statements show 30 GB. An adjustment can
-//! name an index. Late usage is added to the reported totals in the same way.
+//! name an index. Late usage and the corrections of slaves are added to the reported totals in the same way.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::volume::{self, Volume};
-use super::{Accounting, MAX_DAYS, late_usage, notice};
+use super::{Accounting, MAX_DAYS, correction, late_usage, notice};
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
@@ -21,10 +21,10 @@ use crate::domain::state::State;
 use crate::domain::stored::words::Word;
 use crate::domain::time::{Day, WrongDays};
 
-/// Maximum number of adjustments for the days that are kept.
-const MAX_ADJUSTMENTS: usize = 50_000;
+/// Maximum number of adjustments and corrections for the days that are kept.
+pub(super) const MAX_ADJUSTMENTS: usize = 50_000;
 /// Maximum length of an index's name. This is longer than any that a report may have.
-const MAX_INDEX_CHARS: usize = 4_096;
+pub(super) const MAX_INDEX_CHARS: usize = 4_096;
 
 /// A request to set an adjustment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub struct Target {
     pub index: Option<Name>,
 }
 
-/// A correction of the reported usage.
+/// A change to a pool's reported usage.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Adjustment {
     pub target: Target,
@@ -66,23 +66,34 @@ pub fn between(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Adjus
     starting_at(state, from, None).take_while(move |one| one.target.day <= to)
 }
 
-fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> impl Iterator<Item = &Adjustment> {
+/// Returns a pool's adjustments on a day.
+pub fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> impl Iterator<Item = &Adjustment> {
     starting_at(state, day, pool).take_while(move |one| one.target.day == day && one.target.pool == pool)
 }
 
-/// Returns the sum of a pool's adjustments on a day.
+/// Returns the sum of a pool's adjustments and corrections on a day.
 #[must_use]
 pub fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
-    of_pool(state, day, pool).map(|one| one.bytes).fold(0, i64::saturating_add)
+    of_pool(state, day, pool).map(|one| one.bytes).fold(correction::sum(state, day, pool), i64::saturating_add)
 }
 
-fn late_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (&Target, i64)> {
-    late_usage::counted(state, from, to).map(|late| (&late.target, late.bytes))
+fn late_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
+    late_usage::counted(state, from, to).map(|late| (late.target.clone(), late.bytes))
 }
 
-/// Returns everything that changes the reported usage of a range of days: late usage, and then adjustments.
-pub fn changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (&Target, i64)> {
-    late_changes(state, from, to).chain(between(state, from, to).map(|one| (&one.target, one.bytes)))
+/// Returns the changes that are not known by slave: late usage, and then adjustments.
+pub fn pool_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
+    late_changes(state, from, to).chain(between(state, from, to).map(|one| (one.target.clone(), one.bytes)))
+}
+
+/// Returns the changes that corrections make.
+pub fn slave_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
+    correction::effects(state, from, to).map(|effect| (effect.target, effect.bytes))
+}
+
+/// Returns everything that changes the reported usage of a range of days.
+pub fn changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
+    pool_changes(state, from, to).chain(slave_changes(state, from, to))
 }
 
 /// Adds a day's [`changes`] to its reported volume.
@@ -90,7 +101,15 @@ pub fn apply(state: &State, day: Day, volume: &mut Volume) {
     add_changes(state, changes(state, day, day).collect(), volume);
 }
 
-fn add_changes(state: &State, mut changes: Vec<(&Target, i64)>, volume: &mut Volume) {
+/// Returns a day's reported volume and its late usage, which is the most that can be subtracted.
+pub(super) fn with_late_usage(state: &State, day: Day) -> Volume {
+    let mut reported = volume::on(state, day).unwrap_or_default();
+    add_changes(state, late_changes(state, day, day).collect(), &mut reported);
+    reported
+}
+
+/// Adds changes of one day to its volume.
+pub fn add_changes(state: &State, mut changes: Vec<(Target, i64)>, volume: &mut Volume) {
     // Additions go first, so that no intermediate result is negative.
     changes.sort_by_key(|(_, bytes)| *bytes < 0);
 
@@ -117,9 +136,8 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     check_text(Word::INDEX, index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
     check_range(Word::DAY_NUMBER, day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
 
-    // Adjustments may subtract at most what was reported, which includes late usage.
-    let mut reported = volume::on(state, day).unwrap_or_default();
-    add_changes(state, late_changes(state, day, day).collect(), &mut reported);
+    let mut reported = with_late_usage(state, day);
+    add_changes(state, slave_changes(state, day, day).collect(), &mut reported);
     let pool = name.as_ref().map(|name| find_pool(state, name, day, &reported)).transpose()?;
     // Reported usage is not stored by pool and index together, so any index is accepted for the pool.
     let target = Target { day, pool, index };
@@ -129,8 +147,8 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     let subtracted_bytes = total.min(0).unsigned_abs();
     check_range(Word::SUBTRACTED_BYTES, subtracted_bytes, 0, reported.bytes_of(pool))?;
 
-    let adjustments = &state.accounting.adjustments;
-    if bytes != 0 && adjustments.len() >= MAX_ADJUSTMENTS && !adjustments.contains_key(&target) {
+    let is_new = bytes != 0 && !state.accounting.adjustments.contains_key(&target);
+    if is_new && state.accounting.change_count() >= MAX_ADJUSTMENTS {
         return Err(Refusal::TooMany { what: Word::ADJUSTMENTS, limit: MAX_ADJUSTMENTS as u64 });
     }
 

@@ -1,14 +1,16 @@
-//! The daily figures that statements are made from, since rules version 8. They affect no seat, quota or warning.
+//! The daily figures that statements are made from, since rules version 8. They affect no seat or quota.
 //!
 //! A *statement* shows who used how much in a period. Today's measurements are *open*, and move into an [`Archive`]
 //! when the day ends. *Seat time* is the number of held seats multiplied by how long they were held. *Worker time*
 //! weights it by each session's workers.
 //!
-//! An *adjustment* is an operator's correction of a day's usage. In a *notice*, an agent says that a slave's usage may
-//! be wrong: incomplete, counted twice, or counted under the wrong name. An adjustment *settles* the missing data and
-//! the refused late usage of its day and pool, which means that the operator has accounted for them.
+//! An operator changes a pool's usage of a day with an *adjustment*, and a slave's with a *correction*, which can also
+//! withdraw a warning. In a *notice*, an agent says that a slave's usage may be wrong: incomplete, counted twice, or
+//! counted under the wrong name. An adjustment *settles* the missing data and the refused late usage of its day and
+//! pool, which means that the operator has accounted for them.
 
 pub mod adjustment;
+pub mod correction;
 pub mod demand;
 pub(super) mod forgotten;
 pub mod late_usage;
@@ -17,10 +19,12 @@ pub mod lost;
 pub mod notice;
 pub mod seats;
 pub mod volume;
+pub mod withdrawal;
 
 use std::sync::Arc;
 
 use adjustment::{Adjustment, Target};
+use correction::{Correction, Corrections};
 use demand::{DayDemand, OpenDemand};
 use forgotten::DiscardedSequences;
 use late_usage::LateUsage;
@@ -28,6 +32,7 @@ use notice::Notices;
 use seats::{OpenDay, SeatTime, Unit};
 use serde::{Deserialize, Serialize};
 use volume::Volume;
+use withdrawal::{Meter, Withdrawal};
 
 use super::name::Map;
 use super::time::{Day, Moment, WrongDays};
@@ -63,6 +68,12 @@ pub struct Accounting {
 
     // This is empty before rules version 11.
     pub(super) notices: Notices,
+
+    // These are empty before rules version 16.
+    corrections: Corrections,
+    withdrawals: Map<(Day, Meter), Arc<Withdrawal>>,
+    /// The final days that a correction has changed, each with the time of the latest change.
+    revised_days: Map<Day, Moment>,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -79,6 +90,9 @@ pub(super) enum Part {
     RestoredAt(Moment),
     Adjustment(Arc<Adjustment>),
     Forgotten(DiscardedSequences),
+    Correction(Arc<Correction>),
+    Withdrawal(Arc<Withdrawal>),
+    RevisedDay(Day, Moment),
 }
 
 impl Accounting {
@@ -97,6 +111,9 @@ impl Accounting {
             late_usage,
             forgotten,
             notices,
+            corrections,
+            withdrawals,
+            revised_days,
         } = self;
 
         let [open_seats, open_workers] = open.clone();
@@ -112,7 +129,10 @@ impl Accounting {
             .chain(lost.parts(|day, _| Part::Lost(day)))
             .chain(restored_at.map(Part::RestoredAt))
             .chain(adjustments.values().cloned().map(Part::Adjustment))
-            .chain(forgotten);
+            .chain(forgotten)
+            .chain(corrections.stored().map(Part::Correction))
+            .chain(withdrawals.values().cloned().map(Part::Withdrawal))
+            .chain(revised_days.iter().map(|(day, at)| Part::RevisedDay(*day, *at)));
         (parts, late_usage, notices)
     }
 
@@ -129,7 +149,15 @@ impl Accounting {
             Part::RestoredAt(at) => self.restored_at = Some(at),
             Part::Adjustment(adjustment) => _ = self.adjustments.insert(adjustment.target.clone(), adjustment),
             Part::Forgotten(forgotten) => self.forgotten = forgotten,
+            Part::Correction(correction) => self.corrections.insert(correction),
+            Part::Withdrawal(entry) => _ = self.withdrawals.insert((entry.day, entry.meter.clone()), entry),
+            Part::RevisedDay(day, at) => _ = self.revised_days.insert(day, at),
         }
+    }
+
+    /// Returns the number of adjustments and corrections, which share one limit.
+    fn change_count(&self) -> usize {
+        self.adjustments.len() + self.corrections.len()
     }
 
     /// Corrects the dates of days that were closed under a wrong clock.
@@ -142,6 +170,7 @@ impl Accounting {
         self.late_usage.redate(wrong);
         self.notices.redate(wrong);
         adjustment::redate(self, wrong);
+        correction::redate(self, wrong);
     }
 }
 

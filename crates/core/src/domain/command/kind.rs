@@ -226,4 +226,6 @@ kinds! {
         "Accepting the expiry of a license requires the `install_licenses` right.";
     WithdrawAcceptance, "withdraw_acceptance", Audit,
         "Accepting the expiry of a license requires the `install_licenses` right.";
+    CorrectUsage, "correct_usage", Audit,
+        "A correction requires the `manage_cluster` right, and also `manage_trust` if it changes a slave's figure.";
 }

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, UserCommand};
 use super::accounting::adjustment::AdjustUsage;
+use super::accounting::correction::CorrectUsage;
 use super::accounting::notice::ReportNotices;
 use super::cluster::backup::{BackupCommand, ChangeSchedule};
 use super::cluster::node::{NodeCommand, TicketCommand};
@@ -188,7 +189,7 @@ pub enum Command {
     Source(SourceCommand),
     /// Manages gates, which tell log pipelines that a pool has spent its budget, or the agents that enforce them.
     Gate(GateCommand),
-    /// Corrects the usage of a day.
+    /// Adjusts a pool's usage of a day.
     AdjustUsage(Box<AdjustUsage>),
     /// Like [`Command::ReportUsage`], but also counts reports for final days, which are too old for ordinary reports.
     ReportLateUsage {
@@ -202,4 +203,6 @@ pub enum Command {
         /// True to withdraw the acceptance instead.
         undo: bool,
     },
+    /// Sets or moves the usage of slaves, or removes such corrections.
+    CorrectUsage(Box<CorrectUsage>),
 }

@@ -72,6 +72,10 @@ impl RefusedRequest {
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
             Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
             Command::AdjustUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),
+            Command::CorrectUsage(request) => {
+                let first = request.usage.first().map_or("", |(usage, _)| &usage.slave);
+                RefusedRequest::new(first, &[(Word::BYTES, request.set)])
+            }
             Command::Gate(command) => RefusedRequest::new(command.object(), &[]),
             Command::Source(command) => RefusedRequest::new(command.source(), &[]),
             Command::User(command) => user(command),

@@ -13,7 +13,7 @@ use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15};
+use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16};
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,6 +121,9 @@ impl Command {
             Command::ReportLateUsage { .. } => dated(Kind::ReportLateUsage, REPORT).since(RULES_10, "late usage"),
             Command::ReportNotices(_) => dated(Kind::ReportNotices, REPORT).since(RULES_11, "reporting notices"),
             Command::AdjustUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_9, "adjusting usage"),
+            Command::CorrectUsage(_) => {
+                dated(Kind::CorrectUsage, CLUSTER).since(RULES_16, "correcting a slave's usage")
+            }
 
             Command::Ticket(command) => ticket(command),
             Command::Node(command) => node(command),

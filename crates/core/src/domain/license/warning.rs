@@ -162,6 +162,7 @@ pub(in crate::domain) fn refresh_after(state: &mut State, event: &Event) {
             | Event::LicenseExpired { .. }
             | Event::LicenseRevoked { .. }
             | Event::WarningsReset { .. }
+            | Event::UsageCorrected(_)
             | Event::GroupActivated { .. }
             | Event::DayClosed(_)
             | Event::CalendarChanged { .. }

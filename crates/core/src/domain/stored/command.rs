@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::account::user::UserCommand;
 use crate::domain::accounting::adjustment::AdjustUsage;
+use crate::domain::accounting::correction::CorrectUsage;
 use crate::domain::accounting::notice::ReportNotices;
 use crate::domain::cluster::InitCluster;
 use crate::domain::cluster::backup::{BackupCommand, ChangeSchedule};
@@ -79,6 +80,7 @@ pub(in crate::domain) enum StoredCommand {
     ReportLateUsage { reports: Vec<BacklogReport> },
     ReportNotices(ReportNotices),
     AcceptExpiry { licenses: Vec<LicenseId>, undo: bool },
+    CorrectUsage(Box<CorrectUsage>),
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -145,6 +147,7 @@ conversions! {
         AdjustUsage(inner),
         ReportNotices(inner),
         AcceptExpiry { licenses, undo },
+        CorrectUsage(inner),
         ReportLateUsage { reports };
 
     [StoredCommand::CreatePool(PoolCreation { pool, stack, quota, members, description })]

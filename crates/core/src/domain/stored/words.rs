@@ -143,6 +143,7 @@ words! {
     NEEDS_RULES_10 = "this command requires rules version 10",
     NEEDS_RULES_11 = "this command requires rules version 11",
     NEEDS_RULES_15 = "this command requires rules version 15",
+    NEEDS_RULES_16 = "this command requires rules version 16",
     NEEDS_RULES_9 = "this command requires rules version 9",
     NODE = "node",
     NOTICE = "notice",

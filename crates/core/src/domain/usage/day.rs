@@ -13,6 +13,7 @@ use super::late::{self, DayQuotas};
 use super::level::LevelReporter;
 use super::report::CountedReport;
 use crate::domain::accounting::volume;
+use crate::domain::accounting::withdrawal::{self, Meter};
 use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use crate::domain::license::{MAX_WINDOW_DAYS, stack, warning};
 use crate::domain::name::{Map, Name, Set, SlaveId};
@@ -102,12 +103,12 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     let horizon = closed.calendar.today.back(MAX_WINDOW_DAYS + 1);
     for (pool, used) in &closed.totals.pools {
         if used.is_over() {
-            warn_pool(state, *pool, closed.day);
+            withdrawal::review(state, closed.day, Meter::Pool(*pool), *used);
         }
     }
     for (stack, used) in &closed.totals.stacks {
         if used.is_over() {
-            warn_stack(state, stack, closed.day);
+            withdrawal::review(state, closed.day, Meter::Stack(stack.clone()), *used);
         }
     }
     forget_before(state, horizon);
@@ -177,22 +178,22 @@ fn forget_before(state: &mut State, horizon: Day) {
     }
 }
 
-/// Records that a pool exceeded its quota on a closed day, at most once for each day.
-pub(in crate::domain) fn warn_pool(state: &mut State, pool: PoolUid, day: Day) {
-    if let Some(history) = state.pools.histories.get_mut(&pool) {
-        insert_sorted(&mut history.over_days, day);
-        warning::pool_warned(state, pool);
+/// Records whether a pool or stack has a warning for a closed day. After removing one, the caller must refresh what is
+/// derived from warnings.
+pub(in crate::domain) fn set_warning(state: &mut State, day: Day, meter: &Meter, is_warned: bool) {
+    let days = match meter {
+        Meter::Pool(pool) => state.pools.histories.get_mut(pool).map(|history| &mut history.over_days),
+        Meter::Stack(stack) => Some(state.pools.stack_over_days.entry(stack.clone()).or_default()),
+    };
+    let Some(days) = days else { return };
+    match days.binary_search(&day) {
+        Err(index) if is_warned => days.insert(index, day),
+        Ok(index) if !is_warned => _ = days.remove(index),
+        Ok(_) | Err(_) => {}
     }
-}
 
-/// Records that a stack exceeded its quota on a closed day, at most once for each day.
-pub(in crate::domain) fn warn_stack(state: &mut State, stack: &str, day: Day) {
-    insert_sorted(state.pools.stack_over_days.entry(stack.into()).or_default(), day);
-}
-
-fn insert_sorted(days: &mut Vec<Day>, day: Day) {
-    if let Err(index) = days.binary_search(&day) {
-        days.insert(index, day);
+    if is_warned && let Meter::Pool(pool) = meter {
+        warning::pool_warned(state, *pool);
     }
 }
 

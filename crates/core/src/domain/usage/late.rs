@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::day::{warn_pool, warn_stack};
+use crate::domain::accounting::withdrawal::{self, Meter};
 use crate::domain::event::DayUse;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name};
@@ -70,17 +70,17 @@ pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &
     let totals = state.usage.days.entry(day).or_default();
     let used = totals.pools.entry(uid).or_insert(DayUse { used_bytes: 0, quota_bytes: pool_quota });
     used.used_bytes += bytes;
-    let pool_over = used.is_over();
+    let of_pool = *used;
 
     let used = totals.stacks.entry(stack.into()).or_insert(DayUse { used_bytes: 0, quota_bytes: stack_quota });
     used.used_bytes += bytes;
-    let stack_over = used.is_over();
+    let of_stack = *used;
 
-    if pool_over {
-        warn_pool(state, uid, day);
+    if of_pool.is_over() {
+        withdrawal::review(state, day, Meter::Pool(uid), of_pool);
     }
-    if stack_over {
-        warn_stack(state, stack, day);
+    if of_stack.is_over() {
+        withdrawal::review(state, day, Meter::Stack(stack.into()), of_stack);
     }
 }
 

@@ -14,6 +14,7 @@ use super::missing_data::{self, Shortfall};
 use super::statement::{Period, SeatDays};
 use crate::domain::accounting::demand::{self, DayDemand};
 use crate::domain::accounting::seats::Unit;
+use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
 use crate::domain::accounting::{adjustment, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::{Pool, Quota};
@@ -67,7 +68,7 @@ pub struct StackDay {
     pub max_pool_bytes: u64,
     /// The volume of slaves that were in no pool, which may belong to any stack of the active group.
     pub unpooled: u64,
-    /// True if the reported volume exceeded that day's quota.
+    /// True if the reported volume exceeded that day's quota, and no correction has withdrawn that.
     pub is_over: bool,
     /// True if the stack did not exist yet, so the day says nothing about its demand.
     pub predates_stack: bool,
@@ -140,7 +141,8 @@ pub(in crate::projection) fn stacks(state: &State, period: Period) -> BTreeMap<N
         // Whether a day was over quota depends on what was reported, so it is decided before the adjustments.
         let mut volume = volume::on(state, day).unwrap_or_default();
         for (id, used) in &volume.stacks {
-            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].is_over = used.is_over();
+            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].is_over =
+                used.is_over() && !is_withdrawn(state, day, Meter::Stack(id.clone()));
         }
 
         adjustment::apply(state, day, &mut volume);

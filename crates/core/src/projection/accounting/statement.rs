@@ -12,6 +12,7 @@ use quartermaster_types::api::DayState;
 use super::day_state;
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
+use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
 use crate::domain::accounting::{MAX_DAYS, adjustment, late_usage, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
@@ -148,7 +149,8 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
         unpooled.add(day, volume.unpooled_bytes, reported.unpooled_bytes, is_unpooled_over_quota);
         for used in &volume.pools {
             let row = *rows.entry(used.pool).or_insert_with(|| row_of(&mut sums, used.pool));
-            sums[row].add(day, used.bytes, reported.bytes_of(Some(used.pool)), used.is_over);
+            let is_over = used.is_over && !is_withdrawn(state, day, Meter::Pool(used.pool));
+            sums[row].add(day, used.bytes, reported.bytes_of(Some(used.pool)), is_over);
         }
     }
 
@@ -161,22 +163,21 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
 /// Returns the name, the adjusted bytes and the reported bytes of each index, largest first.
 #[must_use]
 pub fn indexes(state: &State, usage: &UsageHistory, period: Period) -> Vec<(Name, u64, u64)> {
-    let mut sums: BTreeMap<&Name, (u64, i64)> = BTreeMap::new();
+    let mut sums: BTreeMap<Name, (u64, i64)> = BTreeMap::new();
     for day in period.recent_days(state) {
         for (name, bytes) in usage.names(day, Dimension::Index).into_iter().flatten() {
-            let (reported, _) = sums.entry(name).or_default();
+            let (reported, _) = sums.entry(name.clone()).or_default();
             *reported = reported.saturating_add(*bytes);
         }
         for (target, bytes) in adjustment::changes(state, day, day) {
-            let Some(name) = &target.index else { continue };
+            let Some(name) = target.index else { continue };
             let (_, change) = sums.entry(name).or_default();
             *change = change.saturating_add(bytes);
         }
     }
 
-    let rows = sums
-        .into_iter()
-        .map(|(name, (reported, change))| (name.clone(), reported.saturating_add_signed(change), reported));
+    let rows =
+        sums.into_iter().map(|(name, (reported, change))| (name, reported.saturating_add_signed(change), reported));
     let mut rows: Vec<_> = rows.collect();
     rows.sort_by_key(|(_, bytes, _)| Reverse(*bytes));
     rows

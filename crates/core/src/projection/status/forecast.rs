@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
+use crate::domain::accounting::withdrawal::{self, Meter};
 use crate::domain::gate::enforcement::{GateState, state_of};
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{License, LicenseStatus, warning};
@@ -237,8 +238,9 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
 
     // A day that the pool's present quota would have served is not expected to repeat.
     let would_exceed = |day: Day| {
-        let usage = state.usage.days.get(&day).and_then(|totals| totals.pools.get(&pool.uid));
-        usage.is_none_or(|usage| usage.used_bytes > quota.quota_bytes)
+        let meter = Meter::Pool(pool.uid);
+        let usage = state.usage.days.get(&day).and_then(|totals| meter.usage_in(totals));
+        usage.is_none_or(|usage| withdrawal::counted(state, day, &meter, usage).used_bytes > quota.quota_bytes)
     };
 
     let is_over_today = quota.used_bytes > quota.quota_bytes || (quota.is_near() && quota.runs_out(state).is_some());

@@ -4,7 +4,8 @@
 //! therefore always counts. An earlier one counts until a later day is reported or its own day is final, so that it does
 //! not end at midnight and return with the script's next run.
 
-use crate::domain::event::{DayTotals, DayUse};
+use crate::domain::accounting::withdrawal::{self, Meter};
+use crate::domain::event::DayUse;
 use crate::domain::license::stack::Stack;
 use crate::domain::pool::Pool;
 use crate::domain::state::State;
@@ -22,7 +23,7 @@ pub struct Overage {
 /// Returns the existing pools with an overage, by name.
 pub fn of_pools(state: &State) -> impl Iterator<Item = (&Pool, Overage)> {
     state.pools.by_name.values().filter_map(|pool| {
-        let overage = latest(state, pool.used.on(state.calendar.today), |totals| totals.pools.get(&pool.uid).copied());
+        let overage = latest(state, pool.used.on(state.calendar.today), &Meter::Pool(pool.uid));
         Some((pool, overage?))
     })
 }
@@ -30,17 +31,19 @@ pub fn of_pools(state: &State) -> impl Iterator<Item = (&Pool, Overage)> {
 /// Returns the existing stacks with an overage, by id.
 pub fn of_stacks(state: &State) -> impl Iterator<Item = (&Stack, Overage)> {
     state.licensing.stacks.values().filter_map(|stack| {
-        let overage =
-            latest(state, stack.used.on(state.calendar.today), |totals| totals.stacks.get(&stack.id).copied());
+        let overage = latest(state, stack.used.on(state.calendar.today), &Meter::Stack(stack.id.clone()));
         Some((stack, overage?))
     })
 }
 
-fn latest(state: &State, used_today: u64, usage_of: impl Fn(&DayTotals) -> Option<DayUse>) -> Option<Overage> {
+fn latest(state: &State, used_today: u64, meter: &Meter) -> Option<Overage> {
     let days = state.calendar.late_days().take(if used_today > 0 { 1 } else { usize::MAX });
     let mut reported = days.filter_map(|(day, starts, _)| {
-        let usage = usage_of(state.usage.days.get(&day)?)?;
+        let usage = meter.usage_in(state.usage.days.get(&day)?)?;
         Some(Overage { day, starts, usage })
     });
-    reported.find(|latest| latest.usage.used_bytes > 0).filter(|latest| latest.usage.is_over())
+    let latest = reported.find(|latest| latest.usage.used_bytes > 0)?;
+
+    let usage = withdrawal::counted(state, latest.day, meter, latest.usage);
+    usage.is_over().then_some(Overage { usage, ..latest })
 }

@@ -1,7 +1,8 @@
 //! A day's usage by pool, stack, slave or dimension, and comparisons between days.
 //!
 //! The figures come from two places. Days within the retention period are *retained* with all their details. Older days
-//! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks also include adjustments.
+//! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks include adjustments, late usage
+//! and corrections. Slaves include only corrections.
 //!
 //! In each dimension, only a limited number of names is kept for a day, and the rest share one row, [`OTHER`]. A pool's
 //! `uid` is a number that is never reused, so one pool name has several if the pool was deleted and created again.
@@ -14,13 +15,16 @@ use std::collections::BTreeMap;
 
 use super::slave_usage::COMBINED;
 use super::{Dimension, OTHER, UsageHistory, totals_on};
-use crate::domain::accounting::adjustment;
+use crate::domain::accounting::adjustment::{self, Target};
+use crate::domain::accounting::correction;
 use crate::domain::accounting::volume::{self, Volume};
+use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::domain::usage::day::first_kept;
 use crate::projection::pool;
 use crate::projection::select::smallest;
 
@@ -67,6 +71,10 @@ pub struct Row<'a> {
     pub name: Cow<'a, str>,
     /// The quota, for pools and stacks.
     pub quota_bytes: Option<u64>,
+    /// The bytes without adjustments and corrections.
+    pub reported_bytes: u64,
+    /// True if the reported bytes exceed the quota, and no correction has withdrawn that.
+    pub is_over: bool,
 }
 
 /// Usage, grouped in one way.
@@ -82,7 +90,7 @@ pub struct Breakdown<'a> {
 }
 
 fn row_without_quota(name: &str, bytes: u64) -> Row<'_> {
-    Row { used_bytes: Reverse(bytes), name: name.into(), quota_bytes: None }
+    Row { used_bytes: Reverse(bytes), name: name.into(), quota_bytes: None, reported_bytes: bytes, is_over: false }
 }
 
 /// Replaces the bytes of `totals`, and keeps the quotas of its pools.
@@ -102,22 +110,43 @@ impl<'a> Breakdown<'a> {
         matches!(self.by, By::Pool | By::Stack | By::Dimension(Dimension::Index))
     }
 
+    /// Returns true if the breakdown covers the usage of this pool.
+    #[must_use]
+    pub fn includes(self, pool: Option<PoolUid>) -> bool {
+        self.pools.is_none_or(|pools| pool.is_some_and(|pool| pools.binary_search(&pool).is_ok()))
+    }
+
+    /// Returns true if this grouping includes a day's corrections of slaves, but no other changes.
+    fn has_only_corrections(self, day: Day) -> bool {
+        self.by == By::Slave && day >= first_kept(self.state)
+    }
+
+    /// Returns the changes to a day's reported usage that this grouping includes.
+    fn changes(self, day: Day) -> impl Iterator<Item = (Target, i64)> {
+        let has_all = matches!(self.by, By::Pool | By::Stack);
+        let of_pools = has_all.then(|| adjustment::pool_changes(self.state, day, day));
+        let of_slaves =
+            (has_all || self.has_only_corrections(day)).then(|| adjustment::slave_changes(self.state, day, day));
+        of_pools.into_iter().flatten().chain(of_slaves.into_iter().flatten())
+    }
+
     /// Returns true if [`Breakdown::totals`] differs from what was reported for a day.
     #[must_use]
     pub fn is_adjusted(self, day: Day) -> bool {
-        matches!(self.by, By::Pool | By::Stack) && adjustment::changes(self.state, day, day).next().is_some()
+        self.changes(day).next().is_some()
     }
 
-    /// Returns true if a day has adjustments or late usage that this grouping leaves out.
+    /// Returns true if a day has adjustments, late usage or corrections that this grouping leaves out.
     #[must_use]
     pub fn omits_adjustments(self, day: Day) -> bool {
         if matches!(self.by, By::Pool | By::Stack) {
             return false;
         }
 
-        let mut changes = adjustment::changes(self.state, day, day);
-        let Some(pools) = self.pools else { return changes.next().is_some() };
-        changes.any(|(target, _)| target.pool.is_some_and(|pool| pools.binary_search(&pool).is_ok()))
+        // A move changes only the figures within a pool.
+        let mut effects = correction::effects(self.state, day, day).filter(|one| !one.is_move || self.pools.is_some());
+        adjustment::pool_changes(self.state, day, day).any(|(target, _)| self.includes(target.pool))
+            || (!self.has_only_corrections(day) && effects.any(|effect| self.includes(effect.target.pool)))
     }
 
     /// Returns the reported totals of a day, if they are kept for this grouping.
@@ -141,7 +170,7 @@ impl<'a> Breakdown<'a> {
         Some(DayTotals { bytes, ..with_volume(DayTotals::default(), volume) })
     }
 
-    /// Like [`Breakdown::reported_totals`], but includes the adjustments of pools and stacks.
+    /// Like [`Breakdown::reported_totals`], but with the changes that this grouping includes.
     #[must_use]
     pub fn totals(self, day: Day) -> Option<DayTotals> {
         let reported = self.reported_totals(day);
@@ -151,7 +180,7 @@ impl<'a> Breakdown<'a> {
 
         let reported = reported.unwrap_or_default();
         let mut volume = Volume::from(&reported);
-        adjustment::apply(self.state, day, &mut volume);
+        adjustment::add_changes(self.state, self.changes(day).collect(), &mut volume);
         Some(with_volume(reported, volume))
     }
 
@@ -164,10 +193,15 @@ impl<'a> Breakdown<'a> {
 
     /// Returns the quota of the newest of the pools that had usage on a day, and whether any of them exceeded its quota.
     #[must_use]
-    pub fn quota(self, totals: &DayTotals) -> Option<(u64, bool)> {
-        let mut used = self.pools?.iter().filter_map(|uid| totals.pools.get(uid));
-        let newest = used.clone().next_back()?;
-        Some((newest.quota_bytes, used.any(|used| used.is_over())))
+    pub fn quota(self, day: Day) -> Option<(u64, bool)> {
+        let totals = self.reported_totals(day)?;
+        let mut used = self.pools?.iter().filter_map(|uid| Some((*uid, *totals.pools.get(uid)?)));
+        let (_, newest) = used.clone().next_back()?;
+        Some((newest.quota_bytes, used.any(|(uid, used)| self.is_over(day, Meter::Pool(uid), used))))
+    }
+
+    fn is_over(self, day: Day, meter: Meter, reported: DayUse) -> bool {
+        reported.is_over() && !is_withdrawn(self.state, day, meter)
     }
 
     /// Returns the pools whose usage is split by slave or sourcetype.
@@ -205,53 +239,105 @@ impl<'a> Breakdown<'a> {
         rows.filter(|row| row.used_bytes.0 > 0)
     }
 
-    /// Returns the unsorted rows of a day, given its totals. If a past day had too many slaves to store them
-    /// individually, grouping by slave yields a single `OTHER` row.
+    /// Returns the unsorted rows of a day, given its totals.
     #[must_use]
     pub fn rows(self, day: Day, totals: &'a DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
-        if let Some(pools) = self.split_pools() {
-            return Box::new(self.rows_in_pools(day, totals, pools));
+        let reported = self.is_adjusted(day).then(|| self.reported_totals(day).unwrap_or_default());
+        match (self.by, reported) {
+            (By::Pool | By::Stack, reported) => self.rows_with_quotas(day, totals, reported),
+            (By::Slave, Some(reported)) => Box::new(self.corrected_slaves(day, &reported)),
+            (By::Slave | By::Dimension(_), _) => self.reported_rows(day, totals),
         }
+    }
 
+    /// Returns the rows of pools or stacks. `reported` has the reported totals if they differ from `totals`.
+    fn rows_with_quotas(
+        self,
+        day: Day,
+        totals: &'a DayTotals,
+        reported: Option<DayTotals>,
+    ) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
         // The archive has the quotas of stacks, but not those of pools.
         let has_quotas =
             self.by == By::Stack || day == self.state.calendar.today || self.state.usage.days.contains_key(&day);
-        let with_quota = move |name, used: &DayUse| Row {
-            used_bytes: Reverse(used.used_bytes),
-            name,
-            quota_bytes: has_quotas.then_some(used.quota_bytes),
+        let row = move |name, meter: Meter, used: &DayUse| {
+            let reported = reported.as_ref().map_or(*used, |totals| meter.usage_in(totals).unwrap_or_default());
+            // A day's quota is stored only for pools and stacks that reported usage.
+            let has_quota = has_quotas && (reported.used_bytes > 0 || used.used_bytes == 0);
+            Row {
+                used_bytes: Reverse(used.used_bytes),
+                name,
+                quota_bytes: has_quota.then_some(used.quota_bytes),
+                reported_bytes: reported.used_bytes,
+                is_over: has_quota && self.is_over(day, meter, reported),
+            }
         };
-
-        match self.by {
-            By::Pool => {
-                // The totals and the histories are both ordered by uid, so one pass over each finds all names.
-                let mut histories = self.state.pools.histories.iter().peekable();
-                let is_included = move |uid: &PoolUid| self.pools.is_none_or(|pools| pools.binary_search(uid).is_ok());
-                Box::new(totals.pools.iter().filter(move |(uid, _)| is_included(uid)).map(move |(uid, used)| {
-                    while histories.next_if(|(other_uid, _)| *other_uid < uid).is_some() {}
-                    let name =
-                        histories.next_if(|(other_uid, _)| *other_uid == uid).map(|(_, pool)| pool.name.as_str());
-                    with_quota(name.map_or_else(|| format!("#{uid}").into(), Cow::from), used)
-                }))
-            }
-            By::Stack => Box::new(totals.stacks.iter().map(move |(id, used)| with_quota(id.as_str().into(), used))),
-            By::Slave if day == self.state.calendar.today => {
-                let all = self.state.slaves.values().map(move |slave| row_without_quota(&slave.id, slave.used.on(day)));
-                Box::new(all.filter(|row| row.used_bytes.0 > 0))
-            }
-            By::Slave => match self.usage.slaves.on(day) {
-                Some(slaves) => Box::new(
-                    slaves
-                        .iter()
-                        .map(move |(id, bytes)| row_without_quota(if id == COMBINED { OTHER } else { id }, *bytes)),
-                ),
-                None => Box::new((totals.bytes > 0).then(|| row_without_quota(OTHER, totals.bytes)).into_iter()),
-            },
-            By::Dimension(dimension) => {
-                let names = self.usage.names(day, dimension).into_iter().flatten();
-                Box::new(names.map(move |(name, bytes)| row_without_quota(name, *bytes)))
-            }
+        if self.by == By::Stack {
+            let stacks = totals.stacks.iter();
+            return Box::new(stacks.map(move |(id, used)| row(id.as_str().into(), Meter::Stack(id.clone()), used)));
         }
+
+        // The totals and the histories are both ordered by uid, so one pass over each finds all names.
+        let mut histories = self.state.pools.histories.iter().peekable();
+        Box::new(totals.pools.iter().filter(move |(uid, _)| self.includes(Some(**uid))).map(move |(uid, used)| {
+            while histories.next_if(|(other_uid, _)| *other_uid < uid).is_some() {}
+            let name = histories.next_if(|(other_uid, _)| *other_uid == uid).map(|(_, pool)| pool.name.as_str());
+            row(name.map_or_else(|| format!("#{uid}").into(), Cow::from), Meter::Pool(*uid), used)
+        }))
+    }
+
+    /// Returns the rows of slaves or of a dimension, as reported. If a past day had too many slaves to store them
+    /// individually, grouping by slave yields a single `OTHER` row.
+    fn reported_rows(self, day: Day, totals: &DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
+        if let Some(pools) = self.split_pools() {
+            return Box::new(self.rows_in_pools(day, totals, pools));
+        }
+        if let By::Dimension(dimension) = self.by {
+            let names = self.usage.names(day, dimension).into_iter().flatten();
+            return Box::new(names.map(move |(name, bytes)| row_without_quota(name, *bytes)));
+        }
+        if day == self.state.calendar.today {
+            let all = self.state.slaves.values().map(move |slave| row_without_quota(&slave.id, slave.used.on(day)));
+            return Box::new(all.filter(|row| row.used_bytes.0 > 0));
+        }
+
+        match self.usage.slaves.on(day) {
+            Some(slaves) => Box::new(
+                slaves
+                    .iter()
+                    .map(move |(id, bytes)| row_without_quota(if id == COMBINED { OTHER } else { id }, *bytes)),
+            ),
+            None => Box::new((totals.bytes > 0).then(|| row_without_quota(OTHER, totals.bytes)).into_iter()),
+        }
+    }
+
+    /// Returns the rows of slaves on a day that has corrections.
+    fn corrected_slaves(self, day: Day, reported: &DayTotals) -> impl Iterator<Item = Row<'a>> + use<'a> {
+        // Each corrected slave has its reported bytes and their change, within the breakdown's pools.
+        let mut corrected: BTreeMap<&'a str, (u64, i64)> = BTreeMap::new();
+        for one in correction::between(self.state, day, day) {
+            let (bytes, change) = corrected.entry(&one.usage.slave).or_default();
+            if self.includes(one.usage.pool) {
+                *bytes = bytes.saturating_add(one.reported);
+            }
+            let effects = one.effects().filter(|effect| self.includes(effect.target.pool));
+            *change = effects.map(|effect| effect.bytes).fold(*change, i64::saturating_add);
+        }
+
+        let mut rows: BTreeMap<Cow<'a, str>, Row<'a>> =
+            self.reported_rows(day, reported).map(|row| (row.name.clone(), row)).collect();
+        let mut unlisted: u64 = 0;
+        for (slave, (bytes, change)) in corrected {
+            let row = rows.entry(slave.into()).or_insert_with(|| row_without_quota(slave, 0));
+            // A slave that is too small to be listed has its bytes among the others.
+            unlisted = unlisted.saturating_add(bytes.saturating_sub(row.reported_bytes));
+            row.reported_bytes = row.reported_bytes.max(bytes);
+            row.used_bytes.0 = row.reported_bytes.saturating_add_signed(change);
+        }
+        if let Some(others) = rows.get_mut(OTHER) {
+            *others = row_without_quota(OTHER, others.reported_bytes.saturating_sub(unlisted));
+        }
+        rows.into_values().filter(|row| row.used_bytes.0 > 0 || row.reported_bytes > 0)
     }
 
     /// Returns the first day from which all days are kept in this grouping.

@@ -14,6 +14,7 @@ pub mod breakdown;
 pub mod hours;
 pub mod pool_hours;
 pub mod pool_usage;
+pub mod slave_figures;
 pub mod slave_usage;
 pub mod top;
 pub mod totals;

@@ -95,6 +95,18 @@ impl TopNames {
     }
 }
 
+impl ClosedDay {
+    fn empty(room: usize) -> ClosedDay {
+        let empty = TopNames { room, ..TopNames::default() };
+        ClosedDay { sourcetypes: empty.clone(), slaves: empty }
+    }
+}
+
+/// Returns the number of names that a closed day keeps of each pool.
+fn room(state: &State) -> usize {
+    (MAX_NAMES_OF_ALL_POOLS / state.pools.by_name.len().max(1)).min(MAX_NAMES_PER_POOL)
+}
+
 /// Returns true if a name is short enough to be kept.
 fn is_short(name: &str) -> bool {
     name.chars().count() <= MAX_NAME_CHARS
@@ -139,10 +151,7 @@ impl PoolUsage {
         let today = state.calendar.today;
         for event in events {
             match event {
-                Event::RulesAdopted { .. } if state.rules.counts_usage_by_pool() && self.since.is_none() => {
-                    // If today already has usage, tomorrow is the first day that is counted in full.
-                    self.since = Some(if state.usage.today.bytes > 0 { Day(today.0 + 1) } else { today });
-                }
+                Event::RulesAdopted { .. } if state.rules.counts_usage_by_pool() => self.begin(state),
                 Event::DayClosed(closed) if self.is_counted() => self.close(closed.day, state),
                 Event::TimeSet { wrong: Some(_), .. } if self.is_counted() => {
                     // The time was set back, so some days were closed under wrong dates. Start again instead of moving
@@ -154,9 +163,23 @@ impl PoolUsage {
         }
     }
 
+    /// Begins counting, unless that has happened under earlier rules.
+    fn begin(&mut self, state: &State) {
+        // If today already has usage, tomorrow is the first day that is counted in full.
+        let today = state.calendar.today;
+        self.since.get_or_insert(if state.usage.today.bytes > 0 { Day(today.0 + 1) } else { today });
+
+        // A new cluster accepts reports for the days before it existed, and correcting those needs their slaves.
+        if state.rules.corrects_slaves() {
+            for (day, ..) in state.calendar.late_days().filter(|(day, ..)| !state.usage.days.contains_key(day)) {
+                self.closed.insert(day, ClosedDay::empty(room(state)));
+            }
+        }
+    }
+
     /// Stores the largest names of the day that has ended, and drops the oldest days.
     fn close(&mut self, day: Day, state: &State) {
-        let room = (MAX_NAMES_OF_ALL_POOLS / state.pools.by_name.len().max(1)).min(MAX_NAMES_PER_POOL);
+        let room = room(state);
         let open = std::mem::take(&mut self.open);
         self.counts.clear();
         let sourcetypes = TopNames::select(open.iter().map(|((pool, name), bytes)| (*pool, name, *bytes)), room);
@@ -178,8 +201,7 @@ impl PoolUsage {
         // If the cluster was down for whole days, those are never closed. They get empty entries for their late
         // reports.
         for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {
-            let empty = TopNames { room, ..TopNames::default() };
-            self.closed.insert(skipped, ClosedDay { sourcetypes: empty.clone(), slaves: empty });
+            self.closed.insert(skipped, ClosedDay::empty(room));
         }
 
         while self.closed.len() > MAX_CLOSED_DAYS

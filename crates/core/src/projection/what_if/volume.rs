@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::domain::accounting::{correction, withdrawal};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool, PoolUid};
@@ -77,10 +78,17 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> V
             && slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
         replayed.days_without_slaves += u32::from(!is_whole);
 
-        let [old, new] = counter.sums(if is_whole { slaves } else { by_pool(&totals) });
+        let used = if is_whole { slaves } else { by_pool(&totals) };
+        let amended = amended(before, day, &used, is_whole);
+        let [mut old, mut new] = counter.sums(used);
+        if let Some(amended) = amended {
+            let [amended_old, amended_new] = counter.sums(amended);
+            old.lower_to(&amended_old);
+            new.lower_to(&amended_new);
+        }
         changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
         replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
-        days.push(ReplayedDay { day, actually_over: over_on(before, &totals), bytes: new.bytes });
+        days.push(ReplayedDay { day, actually_over: over_on(before, day, &totals), bytes: new.bytes });
     }
 
     for index in changed {
@@ -111,10 +119,13 @@ pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
 
 /// Returns the stacks and pools that were over their quota on a day. A pool is identified by its name, as in the usage
 /// history, so it includes deleted pools of that name.
-fn over_on(state: &State, totals: &DayTotals) -> BTreeSet<Meter> {
-    let stacks = totals.stacks.iter().filter(|(_, used)| used.is_over()).map(|(stack, _)| Meter::Stack(stack.clone()));
-    let pools = totals.pools.iter().filter(|(_, used)| used.is_over()).filter_map(|(uid, _)| name_of(state, *uid));
-    stacks.chain(pools.cloned().map(Meter::Pool)).collect()
+fn over_on(state: &State, day: Day, totals: &DayTotals) -> BTreeSet<Meter> {
+    let is_over = |meter, used: &DayUse| withdrawal::counted(state, day, &meter, *used).is_over();
+    let stacks = totals.stacks.iter().filter(|(id, used)| is_over(withdrawal::Meter::Stack(Name::clone(id)), used));
+    let pools = totals.pools.iter().filter(|(uid, used)| is_over(withdrawal::Meter::Pool(**uid), used));
+
+    let pools = pools.filter_map(|(uid, _)| name_of(state, *uid)).cloned().map(Meter::Pool);
+    stacks.map(|(id, _)| Meter::Stack(id.clone())).chain(pools).collect()
 }
 
 fn name_of(state: &State, pool: PoolUid) -> Option<&Name> {
@@ -163,11 +174,40 @@ fn by_pool(totals: &DayTotals) -> Vec<(Origin<'static>, u64)> {
     pools.chain([(Origin::Unpooled, totals.unpooled_bytes)]).collect()
 }
 
+/// Returns a day's usage with the figures that operators have set, or `None` if there are none.
+fn amended<'a>(
+    state: &'a State,
+    day: Day,
+    used: &[(Origin<'a>, u64)],
+    is_by_slave: bool,
+) -> Option<Vec<(Origin<'a>, u64)>> {
+    let mut amendments = correction::effects(state, day, day).filter(|effect| !effect.is_move).peekable();
+    amendments.peek()?;
+
+    let mut sums: BTreeMap<Origin<'a>, u64> = used.iter().copied().collect();
+    for effect in amendments {
+        let pool = effect.target.pool.map_or(Origin::Unpooled, Origin::Pool);
+        let sum = sums.entry(if is_by_slave { Origin::Slave(effect.slave) } else { pool }).or_default();
+        *sum = sum.saturating_add_signed(effect.bytes);
+    }
+    Some(sums.into_iter().collect())
+}
+
 /// A day's bytes as the pools of some state would have counted them.
 struct Sums {
     /// In the order of [`Counter::meters`].
     bytes: Vec<u64>,
     unpooled: u64,
+}
+
+impl Sums {
+    /// Takes the amended sums where they are lower, because a correction never adds a warning.
+    fn lower_to(&mut self, amended: &Sums) {
+        for (bytes, amended) in self.bytes.iter_mut().zip(&amended.bytes) {
+            *bytes = (*bytes).min(*amended);
+        }
+        self.unpooled = self.unpooled.min(amended.unpooled);
+    }
 }
 
 /// The indexes of a pool and its stack among the meters; `None` for one that the change removes.

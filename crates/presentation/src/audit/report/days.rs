@@ -342,6 +342,10 @@ fn cited(record: Option<u64>) -> String {
 }
 
 impl Period {
+    pub(super) fn pool_name(&self, pool: PoolUid) -> &str {
+        self.pools.get(&pool).map_or("", |[name, _]| name)
+    }
+
     pub(super) fn stacks(&self) -> Table {
         let mut table = Table::new(&columns::STACK_DAYS);
         for (day, facts) in &self.days {

@@ -22,6 +22,7 @@ mod page;
 mod summary;
 mod table;
 mod verify;
+mod withdrawals;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,12 +34,14 @@ use excerpt::Excerpt;
 use licenses::Licenses;
 pub use lines::Lines;
 use lines::{Draft, Kind};
+use quartermaster_core::domain::accounting::withdrawal::{self, Withdrawal};
 use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::history;
 use quartermaster_core::domain::state::State;
@@ -47,6 +50,7 @@ use quartermaster_core::projection::journal::trail::Trail;
 use quartermaster_system::identity::Signer;
 use table::Table;
 pub use verify::{VerifiedReport, verify, verify_stream};
+use withdrawals::Withdrawals;
 
 use super::{Chain, Position, VerifyError, invalid};
 use crate::csv;
@@ -88,6 +92,9 @@ pub struct Report {
     days: Days,
     licenses: Licenses,
     corrections: Corrections,
+    withdrawals: Withdrawals,
+    /// The withdrawals at the report's position. Unlike the replay, they reflect the latest late reports.
+    latest_withdrawals: Vec<Withdrawal>,
     excerpt: Excerpt,
     has_short_excerpt: bool,
     /// The refusals on the printable page. `refusal_rows` has those for the CSV file.
@@ -110,6 +117,7 @@ impl Report {
         Report {
             days: Days::new(scope.from, state),
             notes: adjustment_notes(&scope, state),
+            latest_withdrawals: withdrawal::between(state, scope.from, scope.to).cloned().collect(),
             scope,
             position: Position::of(state),
             times_set: state.times_set,
@@ -118,6 +126,7 @@ impl Report {
             trail: Trail::default(),
             licenses: Licenses::default(),
             corrections: Corrections::default(),
+            withdrawals: Withdrawals::default(),
             excerpt: Excerpt::default(),
             has_short_excerpt: false,
             refusals: Table::new(&columns::REFUSALS),
@@ -161,6 +170,9 @@ impl Report {
         // has passed the last change of the time, they can be dropped.
         if record.kind == CommandKind::CloseDay && self.trail.state.times_set == self.times_set {
             self.days.forget_after(self.scope.to);
+        }
+        if matches!(record.kind, CommandKind::CloseDay | CommandKind::CorrectUsage) {
+            self.withdrawals.read(&self.scope, &self.trail.state);
         }
         self.days.after(&self.trail.state);
         self.licenses.after(&self.trail.state, &record);
@@ -242,6 +254,8 @@ impl Report {
         refused.extend(refused_by_code.iter().map(|(code, count)| vec![(*code).to_owned(), count.to_string()]));
         let (corrections, corrected) = self.corrections.table(&period);
         notes.extend(corrected);
+        self.latest_withdrawals.iter().for_each(|latest| self.withdrawals.add(latest));
+        notes.extend(self.withdrawals.notes(&period));
         let tables = [
             summary::stacks(&period),
             summary::seats(&period),
@@ -305,21 +319,26 @@ fn refusal_cells(record: &Record) -> Vec<String> {
     ]
 }
 
-/// Lists the period's adjustments, which are an operator's corrections of reported usage. They cannot go into the
-/// tables, which must match the journal's totals to pass verification. Their reasons are left out, because they may
-/// name people.
+/// Lists the period's adjustments, and the sum of the corrections of each pool and day. They cannot go into the tables,
+/// which must match the journal's totals to pass verification. Their reasons are left out, because they may name people.
 fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
-    let mut all = adjustment::between(state, scope.from, scope.to);
+    let mut corrected: BTreeMap<(Day, Option<PoolUid>), i64> = BTreeMap::new();
+    for (target, bytes) in adjustment::slave_changes(state, scope.from, scope.to) {
+        let sum = corrected.entry((target.day, target.pool)).or_default();
+        *sum = sum.saturating_add(bytes);
+    }
+
+    let name_of = |pool: PoolUid| state.pools.histories.get(&pool).map(|pool| &pool.name);
+    let corrected = corrected.into_iter().map(|((day, pool), bytes)| (day, pool.and_then(name_of), bytes));
+    let adjusted = adjustment::between(state, scope.from, scope.to)
+        .map(|entry| (entry.target.day, entry.target.pool.map(|_| &entry.pool_name), entry.bytes));
+
+    let mut all = adjusted.chain(corrected);
     let mut notes = Vec::new();
-    for entry in all.by_ref().take(MAX_ADJUSTMENT_NOTES) {
-        let location = if entry.target.pool.is_some() {
-            format!("of pool {}", entry.pool_name)
-        } else {
-            "outside pools".to_owned()
-        };
+    for (day, pool, bytes) in all.by_ref().take(MAX_ADJUSTMENT_NOTES) {
+        let location = pool.map_or_else(|| "outside pools".to_owned(), |name| format!("of pool {name}"));
         notes.push(format!(
-            "An administrator has adjusted the usage {location} on {} by {:+} bytes. The tables show it as reported.",
-            entry.target.day, entry.bytes
+            "An administrator has adjusted the usage {location} on {day} by {bytes:+} bytes. The tables show it as reported."
         ));
     }
 

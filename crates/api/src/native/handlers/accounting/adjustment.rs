@@ -5,8 +5,8 @@
 //! the command is submitted.
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
-use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::refusal_messages::truncate;
@@ -24,32 +24,42 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     let (request, body) = call.json::<NewAdjustment>().await?;
     let state = &call.view().state;
 
-    let reason = origin(&call.head)?.reason;
     let day = period::day_of(request.day);
     let command = Command::AdjustUsage(Box::new(AdjustUsage {
         day,
         pool: request.pool.as_deref().map(Into::into),
         index: request.index.as_deref().map(Into::into),
         bytes: request.bytes,
-        reason: reason.clone(),
+        reason: origin(&call.head)?.reason,
     }));
 
     // If the cluster needs an upgrade to support adjustments, say so first. Such a cluster lacks the data that the
     // checks below read, so their errors would mislead.
     check_rules_version(state.rules, &command)?;
-    if reason.is_empty() {
-        let what = "an adjustment requires a reason (--reason on the command line)".to_owned();
-        return Err(BadRequest::BadHeader { name: "Quartermaster-Reason", what }.into());
-    }
+    required_reason(call)?;
 
     let first = adjustment::first_day(state);
     if day < first || day > state.calendar.today {
         return Err(bad_body(format!("the day must be between {first} and today, {}", state.calendar.today)));
     }
     check_others(call, day, &request)?;
-    check_index(call, day, &request)?;
+    if let Some(index) = &request.index {
+        let all = adjustment::between(state, day, day).map(usage_adjustment);
+        let replaced = all.filter(|old| old.index == request.index && old.pool == request.pool).map(|old| old.bytes);
+        check_index(call, day, index, replaced.fold(0, i64::saturating_add), request.bytes.min(0).unsigned_abs())?;
+    }
 
     call.submit(command, &body).await.map(|_| done())
+}
+
+/// Returns the request's reason, which statements will show.
+pub(super) fn required_reason(call: &Call) -> Result<Name> {
+    let reason = origin(&call.head)?.reason;
+    if reason.is_empty() {
+        let what = "an adjustment requires a reason (--reason on the command line)".to_owned();
+        return Err(BadRequest::BadHeader { name: "Quartermaster-Reason", what }.into());
+    }
+    Ok(reason)
 }
 
 /// Rejects a request that is probably meant to replace or remove an adjustment, but names another index.
@@ -71,20 +81,15 @@ fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
 }
 
 /// Rejects a request that subtracts more than its index has on that day, which usually means that the name is
-/// misspelled. The state machine cannot check this, because it has no totals by index.
-fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
-    let Some(index) = &request.index else { return Ok(()) };
-    let reported = call.view().usage.on(day, Dimension::Index).get(index.as_str()).copied().unwrap_or(0);
+/// misspelled. The state machine cannot check this, because it has no totals by index. `replaced` is the earlier change
+/// that the request replaces.
+pub(super) fn check_index(call: &Call, day: Day, index: &str, replaced: i64, subtracted: u64) -> Result<()> {
+    let reported = call.view().usage.on(day, Dimension::Index).get(index).copied().unwrap_or(0);
+    let changes = adjustment::changes(&call.view().state, day, day);
+    let of_index = changes.filter(|(target, _)| target.index.as_deref() == Some(index)).map(|(_, bytes)| bytes);
+    let available = reported.saturating_add_signed(of_index.fold(0, i64::saturating_add).saturating_sub(replaced));
 
-    // This pool's own adjustment does not count, because the request replaces it.
-    let all = adjustment::between(&call.view().state, day, day).map(usage_adjustment);
-    let of_other_pools = all.filter(|other| other.index == request.index && other.pool != request.pool);
-    let late = late_usage::counted(&call.view().state, day, day);
-    let of_index = late.filter(|late| late.target.index.as_deref() == Some(index.as_str()));
-    let changes = of_other_pools.map(|other| other.bytes).chain(of_index.map(|late| late.bytes));
-    let available = reported.saturating_add_signed(changes.fold(0, i64::saturating_add));
-
-    if request.bytes < 0 && request.bytes.unsigned_abs() > available {
+    if subtracted > available {
         return Err(bad_body(format!("index {:?} has only {} on {day}", truncate(index), volume(available))));
     }
     Ok(())

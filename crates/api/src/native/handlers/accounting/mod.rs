@@ -1,6 +1,7 @@
-//! Handlers for statements, renewals and adjustments.
+//! Handlers for statements, renewals, adjustments and corrections.
 
 pub(crate) mod adjustment;
+pub(crate) mod correction;
 pub(super) mod missing_data;
 pub(super) mod period;
 pub(crate) mod renewal;

@@ -76,6 +76,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(misnamed::attention(state, scope));
     items.extend(misnamed::host_attention(state, scope));
     items.extend(late::attention(state));
+    items.extend(super::accounting::correction::attention(state));
     items.extend(messages::items(state, scope));
 
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.

@@ -174,7 +174,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     if first_known_day > from && !notes.is_empty() {
         notes.push(format!("No usage data is available before {first_known_day}."));
     }
-    if !notes.is_empty() && adjustment::changes(&before.state, from, today).next().is_some() {
+    if !notes.is_empty() && adjustment::pool_changes(&before.state, from, today).next().is_some() {
         notes.push("Like warnings, the replay leaves out adjustments and late usage.".to_owned());
     }
 

@@ -3,17 +3,16 @@
 //! A `Breakdown` reads the history in one of these groupings, optionally for some pools only, and has data from the day
 //! `kept_from`. An owner sees only their own pools.
 //!
-//! The *adjusted* figures include adjustments and late usage, and the *reported* figures neither. Not every grouping
-//! can include them, so responses list the days on which they are left out.
+//! The *adjusted* figures include adjustments, corrections and late usage, unlike the *reported* ones. Not every
+//! grouping can include them, so responses list the days on which they are left out.
 //!
 //! A closed day keeps only the largest names of each pool, and combines the rest as "(other)". The list of changes
 //! skips any name that may be hidden in that row.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::event::DayTotals;
+use quartermaster_core::domain::accounting::correction;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::spelling::known_as;
@@ -32,7 +31,8 @@ use crate::native::handlers::accounting::period;
 use crate::native::handlers::pool::owned;
 use crate::native::handlers::{Call, Result, date, missing, slave};
 use crate::native::schema;
-use crate::native::schema::DayState;
+use crate::native::schema::{DayState, UsageAdjustment};
+use crate::native::views::accounting as views;
 use crate::response::Response;
 
 /// Maximum number of days in a response.
@@ -69,7 +69,22 @@ pub(in crate::native) fn days(call: &Call) -> Result {
         days: days.collect(),
         states: period::states(breakdown.state, Period { from, to }, state_of),
         unadjusted_days: unadjusted(breakdown, from.0..=to.0),
+        corrections: corrections(call, breakdown, Period { from, to }, name.as_deref()),
     }))
+}
+
+/// Returns the corrections of the slave or the pool that a request names. Without a name, they would be too many.
+fn corrections(call: &Call, breakdown: Breakdown<'_>, period: Period, name: Option<&str>) -> Vec<UsageAdjustment> {
+    let slave = name.filter(|_| breakdown.by == By::Slave);
+    let pool = name.filter(|_| breakdown.by == By::Pool).or_else(|| pool_param(call));
+    if slave.is_none() && pool.is_none() {
+        return Vec::new();
+    }
+
+    let all = correction::effects(breakdown.state, period.from, period.to);
+    let visible = all.filter(|one| breakdown.includes(one.target.pool) && slave.is_none_or(|slave| one.slave == slave));
+    let converted = visible.map(|effect| views::correction(breakdown.state, effect));
+    converted.filter(|one| pool.is_none() || one.pool.as_deref() == pool).collect()
 }
 
 /// Returns the largest users of a period.
@@ -153,7 +168,7 @@ pub(in crate::native) fn top(call: &Call) -> Result {
 
     let totals = breakdown.totals(day).unwrap_or_default();
     let bytes = breakdown.bytes(&totals);
-    let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
+    let (quota_bytes, over) = quota(call, breakdown, day).unzip();
     let rows = top::top(breakdown, day, limit(call, DEFAULT_ROWS)?).into_iter().map(|row| schema::UsageTopRow {
         label: label(breakdown, &row.name),
         used_bytes: row.used_bytes,
@@ -203,8 +218,8 @@ fn pool_param(call: &Call) -> Option<&str> {
 }
 
 /// Returns the quota of the pool in the `pool` parameter, and whether the pool exceeded it.
-fn quota(call: &Call, breakdown: Breakdown<'_>, totals: &DayTotals) -> Option<(u64, bool)> {
-    pool_param(call).and_then(|_| breakdown.quota(totals))
+fn quota(call: &Call, breakdown: Breakdown<'_>, day: Day) -> Option<(u64, bool)> {
+    pool_param(call).and_then(|_| breakdown.quota(day))
 }
 
 /// Returns the ids of all current and former pools with the name in the `pool` parameter. An owner is limited to their
@@ -271,72 +286,32 @@ fn usage_day(
 ) -> Option<schema::UsageDay> {
     let totals = breakdown.totals(day)?;
     let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
-    let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
+    let (quota_bytes, over) = quota(call, breakdown, day).unzip();
 
-    let mut usage = schema::UsageDay {
+    let bytes = breakdown.bytes(&totals);
+    let reported = breakdown.is_adjusted(day).then(|| breakdown.reported_totals(day).unwrap_or_default());
+    Some(schema::UsageDay {
         state: Some(state),
-        reported_bytes: None,
+        reported_bytes: reported.map(|totals| breakdown.bytes(&totals)).filter(|reported| *reported != bytes),
         day: day.into(),
         closed: day < breakdown.state.calendar.today,
-        bytes: breakdown.bytes(&totals),
+        bytes,
         quota_bytes,
         over,
         unpooled_bytes: if breakdown.pools.is_some() { 0 } else { totals.unpooled_bytes },
         reports: if call.caller().may(Right::View) { totals.reports } else { 0 },
         rows: smallest(rows, limit).into_iter().map(|found| row(breakdown, found)).collect(),
-    };
-    if breakdown.is_adjusted(day) {
-        add_reported(breakdown, day, &mut usage);
-    }
-    Some(usage)
+    })
 }
 
-/// Sets `reported_bytes` wherever it differs from the adjusted figure. Also recomputes `over` for those rows, because
-/// only the reported bytes count against a quota.
-fn add_reported(breakdown: Breakdown<'_>, day: Day, usage: &mut schema::UsageDay) {
-    let totals = breakdown.reported_totals(day).unwrap_or_default();
-    usage.reported_bytes = Some(breakdown.bytes(&totals)).filter(|bytes| *bytes != usage.bytes);
-
-    // Two pools of a day can have the same name, so adjusted and reported rows are paired by their position. For that,
-    // the reported totals need an empty entry for each pool and stack that has nothing but adjustments.
-    let adjusted = breakdown.totals(day).unwrap_or_default();
-    let mut padded = totals.clone();
-    for pool in adjusted.pools.keys() {
-        padded.pools.entry(*pool).or_default();
-    }
-    for stack in adjusted.stacks.keys() {
-        padded.stacks.entry(stack.clone()).or_default();
-    }
-
-    // `usage.rows` has been sorted and shortened, so its rows are looked up by name and adjusted bytes.
-    let keys = breakdown.rows(day, &adjusted).map(|row| (row.name.into_owned(), row.used_bytes.0));
-    let reported: BTreeMap<_, u64> = keys.zip(breakdown.rows(day, &padded).map(|row| row.used_bytes.0)).collect();
-
-    for row in &mut usage.rows {
-        let bytes = reported[&(row.name.clone(), row.used_bytes)];
-        if bytes == row.used_bytes {
-            continue;
-        }
-        // A day's quota is stored only for pools and stacks that reported usage, so this row's quota is unknown.
-        if bytes == 0 {
-            row.quota_bytes = None;
-        }
-        row.reported_bytes = Some(bytes);
-        row.over = row.quota_bytes.map(|quota| bytes > quota);
-    }
-}
-
-fn row(
-    breakdown: Breakdown<'_>,
-    Row { used_bytes: Reverse(used_bytes), name, quota_bytes }: Row<'_>,
-) -> schema::UsageRow {
-    let over = quota_bytes.map(|quota| used_bytes > quota);
+fn row(breakdown: Breakdown<'_>, row: Row<'_>) -> schema::UsageRow {
+    let Row { used_bytes: Reverse(used_bytes), name, quota_bytes, reported_bytes, is_over } = row;
     schema::UsageRow {
         label: label(breakdown, &name),
         name: name.into_owned(),
         used_bytes,
         quota_bytes,
-        over,
-        reported_bytes: None,
+        over: quota_bytes.map(|_| is_over),
+        reported_bytes: (reported_bytes != used_bytes).then_some(reported_bytes),
     }
 }

@@ -148,7 +148,10 @@ fn total_bytes(changes: &[&CountedUsage]) -> u64 {
 }
 
 /// Lists the days that have changed within [`LISTED_MS`], and returns the command that shows their statement.
-fn recent_days(state: &State, changes: impl Iterator<Item = (Day, Moment)>) -> Option<(String, String)> {
+pub(in crate::native) fn recent_days(
+    state: &State,
+    changes: impl Iterator<Item = (Day, Moment)>,
+) -> Option<(String, String)> {
     let listed = state.now.minus_ms(LISTED_MS)..=state.now;
     let days: BTreeSet<Day> = changes.filter(|(_, at)| listed.contains(at)).map(|(day, _)| day).collect();
     let command = format!("statement --from {} --to {}", days.first()?, days.last()?);

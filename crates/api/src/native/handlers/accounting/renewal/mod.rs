@@ -60,8 +60,13 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     if !past.stacks.is_empty() {
         renewals.notes.extend(period::provisional_note(state, period));
     }
-    if adjustment::changes(state, period.from, period.to).next().is_some() {
+    if adjustment::pool_changes(state, period.from, period.to).next().is_some() {
         renewals.notes.push("The volume includes adjustments or late usage, which warnings do not follow.".to_owned());
+    }
+    if adjustment::slave_changes(state, period.from, period.to).next().is_some() {
+        renewals
+            .notes
+            .push("The volume includes corrections of slaves. True-up reports show it as reported.".to_owned());
     }
     renewals.notes.extend(observed_period_note(state, period));
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })

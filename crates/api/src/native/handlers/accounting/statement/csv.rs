@@ -38,6 +38,7 @@ const COLUMNS: &[&str] = &[
     "sessions",
     "missing_data",
     "overlap_bytes",
+    "slave",
 ];
 
 pub(super) fn response(statement: &Statement) -> Response {
@@ -145,6 +146,7 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
             text("index", adjustment.index.as_deref().unwrap_or_default()),
             value("adjustment_bytes", adjustment.bytes),
             text("reason", &adjustment.reason),
+            text("slave", adjustment.slave.as_deref().unwrap_or_default()),
         ];
         sheet.row(&[&coverage[..], &details].concat());
     }

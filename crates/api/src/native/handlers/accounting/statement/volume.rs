@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::accounting::{adjustment, late_usage};
+use quartermaster_core::domain::accounting::{adjustment, correction, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
@@ -22,7 +22,7 @@ use super::{Call, CoverageNotes, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
 use crate::native::schema::{PossibleOverlap, Statement, StatementIndex, StatementPool};
-use crate::native::views::accounting::{counted_usage, refused_usage, usage_adjustment};
+use crate::native::views::accounting::{self as views, counted_usage, refused_usage, usage_adjustment};
 
 /// Selects the pools whose details a statement lists.
 struct PoolFilter<'a> {
@@ -64,6 +64,7 @@ pub(super) fn add(
         statement.pools = pools(state, query, owned.as_ref())?;
     } else {
         statement.indexes = indexes(breakdown, period, query.cost);
+        statement.adjustments.retain(|one| !one.moved);
         if statement.adjustments.iter().any(|one| one.index.is_none()) {
             statement.excluded_adjustments.extend(statement.adjustments.extract_if(.., |one| one.index.is_none()));
             statement.excluded_adjustments.sort_by_key(|one| one.day);
@@ -156,6 +157,9 @@ fn list_adjustments(statement: &mut Statement, period: Period, filter: &PoolFilt
 
         let manual = adjustment::between(state, day, day).filter(|one| filter.includes(one.target.pool));
         statement.adjustments.extend(manual.map(usage_adjustment));
+
+        let of_slaves = correction::effects(state, day, day).filter(|one| filter.includes(one.target.pool));
+        statement.adjustments.extend(of_slaves.map(|effect| views::correction(state, effect)));
 
         let refused = late_usage::refused(state, day, day).filter(|one| filter.includes(one.pool));
         statement.excluded_adjustments.extend(refused_usage(state, refused));

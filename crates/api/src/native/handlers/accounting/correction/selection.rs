@@ -1,0 +1,254 @@
+//! Finds the days of slaves that a request means, and what was reported on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+
+use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::correction::{self, MAX_CORRECTIONS_PER_COMMAND, SlaveDay};
+use quartermaster_core::domain::name::{SlaveId, check_name};
+use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::slave::spelling::known_as;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::words::Word;
+use quartermaster_core::domain::time::Day;
+use quartermaster_core::domain::usage::day::first_kept;
+use quartermaster_core::domain::usage::placement::expected_pool;
+use quartermaster_core::projection::usage::slave_figures::{SlaveFigures, Unknown};
+use quartermaster_presentation::health::option;
+use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_replica::View;
+
+use super::super::period::day_of;
+use crate::error::ApiError;
+use crate::native::handlers::{Result, bad_body, missing};
+use crate::native::schema::{Date, NewCorrection, days_text};
+use crate::native::views::pool::pool_name;
+
+/// Maximum number of patterns in a request. Each is compared with every slave of every day.
+const MAX_PATTERNS: usize = 100;
+
+/// The usage that a request selects.
+pub(super) struct Selection {
+    /// The days of slaves, in order, with their reported bytes.
+    pub(super) usage: Vec<(SlaveDay, u64)>,
+    /// Sentences about what was left out.
+    pub(super) notes: Vec<String>,
+}
+
+/// The slaves and the pool that a request names.
+struct Filter<'a> {
+    state: &'a State,
+    named: BTreeSet<SlaveId>,
+    prefixes: BTreeSet<&'a str>,
+    pool: Option<&'a str>,
+}
+
+impl<'a> Filter<'a> {
+    fn new(state: &'a State, request: &'a NewCorrection) -> Result<Filter<'a>> {
+        let pool = request.pool.as_deref();
+        let mut filter = Filter { state, named: BTreeSet::new(), prefixes: BTreeSet::new(), pool };
+        for name in &request.slaves {
+            let name = name.trim();
+            check_name(Word::SLAVE, name)
+                .map_err(|_invalid| bad_body(format!("invalid slave {:?}", truncate(name))))?;
+            match name.strip_suffix('*') {
+                Some(prefix) => filter.prefixes.insert(prefix),
+                None => filter.named.insert(known_as(state, name)),
+            };
+        }
+
+        if filter.prefixes.len() > MAX_PATTERNS {
+            return Err(bad_body(format!("a correction can have at most {MAX_PATTERNS} patterns")));
+        }
+        if let Some(pool) = pool.filter(|name| !state.pools.histories.values().any(|pool| pool.name == *name)) {
+            return Err(missing("pool", pool));
+        }
+        Ok(filter)
+    }
+
+    fn has_slave(&self, slave: &SlaveId) -> bool {
+        self.named.contains(slave) || self.prefixes.iter().any(|prefix| slave.starts_with(prefix))
+    }
+
+    fn has_pool(&self, pool: Option<PoolUid>) -> bool {
+        self.pool.is_none_or(|name| pool.and_then(|uid| pool_name(self.state, uid)).is_some_and(|other| other == name))
+    }
+
+    /// Returns the named slaves, and the existing ones that match a pattern.
+    fn known_slaves(&self) -> Result<BTreeSet<&SlaveId>> {
+        let mut slaves: BTreeSet<&SlaveId> = self.named.iter().collect();
+        for prefix in &self.prefixes {
+            let later = self.state.slaves.range(Bound::Included(prefix), Bound::Unbounded).map(|slave| &slave.id);
+            slaves.extend(later.take_while(|id| id.starts_with(prefix)).take(MAX_CORRECTIONS_PER_COMMAND + 1));
+        }
+        check_count(slaves.len())?;
+        Ok(slaves)
+    }
+}
+
+impl Selection {
+    pub(super) fn of(view: &View, request: &NewCorrection) -> Result<Selection> {
+        let state = &*view.state;
+        let filter = Filter::new(state, request)?;
+        let (from, to) = (day_of(request.from), day_of(request.to));
+        if to > state.calendar.today {
+            return Err(bad_body(format!("the day must not be after today, {}", state.calendar.today)));
+        }
+
+        if request.undo {
+            let all = correction::between(state, from, to).map(|one| (one.usage.clone(), one.reported));
+            let usage: Vec<_> =
+                all.filter(|(one, _)| filter.has_slave(&one.slave) && filter.has_pool(one.pool)).collect();
+            check_count(usage.len())?;
+            return Ok(Selection { usage, notes: Vec::new() });
+        }
+
+        check_retained(state, from)?;
+        let known = filter.known_slaves()?;
+        let mut usage = Vec::new();
+        let mut crowded_days = Vec::new();
+        for day in (from.0..=to.0).map(Day) {
+            let figures = SlaveFigures::new(state, &view.usage, day);
+            let mut of_day = reported_on(day, &figures, &filter, &known)?;
+            if request.set_bytes.is_some() {
+                of_day = figure_to_set(day, of_day, &figures, &filter, from == to)?;
+            }
+            usage.extend(of_day.into_iter().filter(|(one, _)| filter.has_pool(one.pool)));
+            check_count(usage.len())?;
+
+            if !filter.prefixes.is_empty() && !figures.has_all_slaves() {
+                crowded_days.push(Date::from(day));
+            }
+        }
+
+        let mut notes = unused_names(&filter, &usage)?;
+        if !crowded_days.is_empty() {
+            let days = days_text(&crowded_days);
+            notes
+                .push(format!("Patterns may miss slaves that have been removed, because {days} had too many to keep."));
+        }
+        Ok(Selection { usage, notes })
+    }
+}
+
+fn check_count(count: usize) -> Result<()> {
+    if count <= MAX_CORRECTIONS_PER_COMMAND {
+        return Ok(());
+    }
+    Err(bad_body(format!(
+        "a correction can cover at most {MAX_CORRECTIONS_PER_COMMAND} days of slaves; choose fewer slaves or days"
+    )))
+}
+
+fn check_retained(state: &State, day: Day) -> Result<()> {
+    let first_day = adjustment::first_day(state);
+    if day < first_day {
+        return Err(bad_body(format!("the cluster has no usage before {first_day}")));
+    }
+    let first_kept = first_kept(state);
+    if day < first_kept {
+        return Err(use_pool_form(&format!("usage by slave is kept only from {first_kept} on"), day, "--pool POOL"));
+    }
+    Ok(())
+}
+
+/// Returns what the selected slaves have reported on a day, in all pools.
+fn reported_on(
+    day: Day,
+    figures: &SlaveFigures<'_>,
+    filter: &Filter<'_>,
+    known: &BTreeSet<&SlaveId>,
+) -> Result<BTreeMap<SlaveDay, u64>> {
+    // A figure that was set for a day without reports must be found again, so that it can be changed or moved.
+    let corrected = correction::between(filter.state, day, day).filter(|one| filter.has_slave(&one.usage.slave));
+    let mut usage: BTreeMap<SlaveDay, u64> = corrected.map(|one| (one.usage.clone(), 0)).collect();
+
+    let mut slaves: BTreeSet<SlaveId> = usage.keys().map(|one| one.slave.clone()).collect();
+    slaves.extend(figures.slaves().filter(|slave| filter.has_slave(slave)).chain(known.iter().copied()).cloned());
+    for slave in slaves {
+        for (pool, bytes) in figures.of(&slave).map_err(|why| unknown(filter.state, &slave, day, why))? {
+            usage.insert(SlaveDay { day, slave: slave.clone(), pool }, bytes);
+        }
+    }
+    Ok(usage)
+}
+
+/// Checks that a new figure can mean only one entry of a day. If the slave has none, a request for that single day adds
+/// one, whereas a range leaves the day out.
+fn figure_to_set(
+    day: Day,
+    mut usage: BTreeMap<SlaveDay, u64>,
+    figures: &SlaveFigures<'_>,
+    filter: &Filter<'_>,
+    is_single_day: bool,
+) -> Result<BTreeMap<SlaveDay, u64>> {
+    let state = filter.state;
+    let Some(slave) = filter.named.first() else { return Ok(usage) };
+
+    let pools: Vec<String> =
+        usage.keys().filter(|one| filter.has_pool(one.pool)).map(|one| pool_text(state, one.pool)).collect();
+    if pools.len() > 1 {
+        let pools = pools.join(" and ");
+        return Err(bad_body(format!("slave {slave} had usage {pools} on {day}; choose a pool with --pool")));
+    }
+
+    if usage.is_empty() && is_single_day && state.slaves.contains_key(slave) {
+        let pool = match filter.pool {
+            Some(name) => Some(state.pools.by_name.get(name).ok_or_else(|| missing("pool", name))?.uid),
+            None if day == state.calendar.today => expected_pool(state, slave, day),
+            None => figures.only_pool(slave).ok_or_else(|| unknown(state, slave, day, Unknown::Pool))?,
+        };
+        usage.insert(SlaveDay { day, slave: slave.clone(), pool }, 0);
+    }
+    Ok(usage)
+}
+
+/// Returns a note for each name or pattern that selects nothing. Fails for an unknown slave, or if nothing is selected.
+fn unused_names(filter: &Filter<'_>, usage: &[(SlaveDay, u64)]) -> Result<Vec<String>> {
+    let used: BTreeSet<&SlaveId> = usage.iter().map(|(one, _)| &one.slave).collect();
+    let mut names = Vec::new();
+    for slave in filter.named.iter().filter(|slave| !used.contains(slave)) {
+        if !filter.state.slaves.contains_key(slave) {
+            return Err(missing("slave", slave));
+        }
+        names.push(slave.to_string());
+    }
+    let unused = filter.prefixes.iter().filter(|prefix| !used.iter().any(|slave| slave.starts_with(**prefix)));
+    names.extend(unused.map(|prefix| format!("{prefix}*")));
+
+    let place = filter.pool.map(|pool| format!(" in pool {pool}")).unwrap_or_default();
+    if usage.is_empty() {
+        return Err(bad_body(format!("{} had no usage{place} on those days", truncate(&names.join(", ")))));
+    }
+    Ok(names.into_iter().map(|name| format!("{name} had no usage{place} on those days.")).collect())
+}
+
+/// Returns "in pool web" or "outside pools".
+pub(super) fn pool_text(state: &State, pool: Option<PoolUid>) -> String {
+    let name = pool.and_then(|uid| pool_name(state, uid));
+    name.map_or_else(|| "outside pools".to_owned(), |name| format!("in pool {name}"))
+}
+
+fn unknown(state: &State, slave: &str, day: Day, why: Unknown) -> ApiError {
+    let mut pool_option = "--pool POOL".to_owned();
+    let cause = match why {
+        Unknown::Bytes => format!("{day} had too many slaves to keep the usage of slave {slave}"),
+        Unknown::Pool => format!("it is not known in which pools slave {slave} was counted on {day}"),
+        Unknown::LateUsage(pool) => {
+            let name = pool.and_then(|uid| pool_name(state, uid));
+            pool_option = name.map_or_else(|| "--no-pool".to_owned(), |name| option("--pool", name));
+            format!(
+                "{day} has late usage {}, and it is not known how much came from slave {slave}",
+                pool_text(state, pool)
+            )
+        }
+    };
+    use_pool_form(&cause, day, &pool_option)
+}
+
+fn use_pool_form(cause: &str, day: Day, pool_option: &str) -> ApiError {
+    bad_body(format!(
+        "{cause}; for that day, adjust the pools instead: quartermaster usage adjust --day {day} {pool_option} \
+         --subtract SIZE --reason TEXT"
+    ))
+}

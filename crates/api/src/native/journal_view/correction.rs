@@ -1,0 +1,37 @@
+//! Converts the correction of slaves' usage to its API form.
+
+use quartermaster_core::domain::accounting::correction::{SlaveDay, UsageCorrected};
+use quartermaster_core::domain::accounting::withdrawal::{Meter, Withdrawal};
+use quartermaster_core::domain::state::State;
+
+use crate::native::schema;
+use crate::native::views::accounting::name_of;
+
+pub(super) fn event(event: UsageCorrected, state: &State) -> schema::Event {
+    let UsageCorrected { usage, set, index, move_to, author, withdrawals } = event;
+    let day = |(SlaveDay { day, slave, pool }, bytes)| schema::ReportedDay {
+        day: day.into(),
+        slave: slave.into(),
+        pool: name_of(state, pool),
+        bytes,
+    };
+    schema::Event::UsageCorrected {
+        days: usage.into_iter().map(day).collect(),
+        set_bytes: set,
+        index: index.map(Into::into),
+        move_to: name_of(state, move_to),
+        reason: author.reason.into(),
+        withdrawals: withdrawals.into_iter().map(|one| withdrawal(one, state)).collect(),
+    }
+}
+
+fn withdrawal(
+    Withdrawal { day, meter, usage: _, by, at, is_in_force }: Withdrawal,
+    state: &State,
+) -> schema::Withdrawal {
+    let (pool, stack) = match meter {
+        Meter::Pool(pool) => (name_of(state, Some(pool)), None),
+        Meter::Stack(stack) => (None, Some(stack.into())),
+    };
+    schema::Withdrawal { day: day.into(), pool, stack, by: by.into(), at: at.into(), in_force: is_in_force }
+}

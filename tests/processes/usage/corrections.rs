@@ -1,0 +1,79 @@
+//! `usage adjust --slave`.
+
+use serde_json::json;
+
+use super::report_files::time;
+use crate::harness::Cluster;
+use crate::storage::backups::{continue_with, restore};
+
+#[test]
+fn corrections_survive_a_failover_a_restart_and_a_restore() {
+    let mut cluster = Cluster::licensed(3);
+    cluster.run("pool create web --quota 1KB --slave web-*").succeeds();
+    cluster.run("pool create shop --quota 1KB --slave shop-*").succeeds();
+    let earlier = time(&cluster, -2);
+    for (slave, bytes) in [("web-1", "2MB"), ("web-8", "100B"), ("web-9", "200B")] {
+        cluster.run(&format!("usage report --slave {slave} --sequence 1 --bytes {bytes} --time {earlier}")).succeeds();
+    }
+    cluster.run("slave edit web-1 --label front").succeeds();
+
+    let day = earlier.0.date_naive();
+    let adjust = format!("usage adjust --day {day} --reason typo");
+    cluster.run(&format!("{adjust} --slave front --set 2B --dry-run")).succeeds().prints("withdrawn");
+    assert_eq!(cluster.get(0, "/api/v1/pools/web")["warning_count"], 1);
+    cluster
+        .run(&format!("{adjust} --slave front --set 2B -o csv"))
+        .succeeds()
+        .prints(r#""web",,2097152,2,"withdrawn""#);
+    cluster
+        .run(&format!("{adjust} --slave web-8,web-9 --move-to shop"))
+        .succeeds()
+        .prints("web -> shop")
+        .prints_to_stderr("quartermaster slave move --to shop web-8 web-9");
+
+    let check = |cluster: &Cluster, node: usize| {
+        let statement = cluster.get(node, &format!("/api/v1/statement?from={day}"));
+        let line = |row: usize| ["name", "used_bytes", "days_over"].map(|field| &statement["pools"][row][field]);
+        assert_eq!(json!([line(0), line(1)]), json!([["shop", 300, 0], ["web", 2, 0]]));
+        assert_eq!(cluster.get(node, "/api/v1/slaves/web-1")["warning_count"], 0);
+    };
+    let leader = cluster.leader();
+    cluster.nodes[leader].kill();
+    check(&cluster, cluster.leader());
+    cluster.restart(leader);
+    cluster.wait_until_equal();
+    check(&cluster, leader);
+
+    let (file, node) = (cluster.path("corrected.backup"), cluster.new_node("restored"));
+    cluster.run(&format!("backup save {}", file.display())).succeeds();
+    restore(&cluster, &file, &node).run().succeeds();
+    continue_with(&mut cluster, node);
+    check(&cluster, 0);
+
+    cluster.run(&format!("{adjust} --slave web-* --undo")).succeeds().prints("stands");
+    cluster.run(&format!("{adjust} --slave web-* --undo")).succeeds().prints("no correction to remove");
+    assert_eq!(cluster.get(0, "/api/v1/slaves/web-1")["warning_count"], 1);
+}
+
+#[test]
+fn options_of_the_two_forms_cannot_be_mixed() {
+    let cluster = Cluster::empty();
+    for options in [
+        "--day 2026-11-22 --pool web --set 1GB",
+        "--day 2026-11-22 --no-pool --set 1GB",
+        "--day 2026-11-22 --no-pool --move-to web",
+        "--day 2026-11-22 --slave a --subtract 1GB",
+        "--day 2026-11-22 --slave a --set 1GB --undo",
+        "--day 2026-11-22 --slave a --set 1",
+        "--day 2026-11-22 --slave a",
+        "--day 2026-11-22 --pool web --add 1GB --subtract 1GB",
+        "--day 2026-11-22 --pool web --add 1GB --undo",
+        "--day 2026-11-22 --pool web --no-pool --undo",
+        "--from 2026-11-22 --to 2026-11-23 --pool web --add 1GB",
+        "--from 2026-11-22 --slave a --undo",
+        "--slave a --undo",
+    ] {
+        let output = cluster.anonymous(&format!("usage adjust {options} --reason typo")).run();
+        assert!(output.exits(2).stderr().contains("--"), "{options}");
+    }
+}
