@@ -125,8 +125,16 @@ async fn five_wrong_nights_end_with_their_violation() {
 #[tokio::test]
 async fn only_the_net_sum_of_new_figures_withdraws_a_warning() {
     let estate = with_typo().await;
+    let is_urgent = async || {
+        let item = &estate.get("attention?name=web").await["items"][0];
+        assert_eq!(item["kind"], "pool_over_quota");
+        assert_eq!(item["due_at"].is_null(), item["next_step"].to_string().contains("a correction avoids"), "{item}");
+        !item["due_at"].is_null()
+    };
     assert_eq!(accepted(&estate, "s1", json!({"set_bytes": 40})).await["days"][0]["warning"], "avoided");
+    assert!(!is_urgent().await);
     assert_eq!(accepted(&estate, "s2", json!({"set_bytes": 61})).await["days"][0]["warning"], "stands");
+    assert!(is_urgent().await);
     estate.at(DAY);
     let item = &estate.get("attention?name=web").await["items"][0];
     assert!(item["text"].as_str().expect("a text").ends_with("2026-11-22: 101 B of 100 B"), "{item}");
@@ -140,6 +148,33 @@ async fn only_the_net_sum_of_new_figures_withdraws_a_warning() {
     accepted(&estate, "t1", json!({"from": "2026-11-23", "to": "2026-11-23", "set_bytes": 5_000})).await;
     estate.at(2 * DAY);
     assert_eq!(estate.get("pools/shop").await["warning_count"], 0);
+}
+
+#[tokio::test]
+async fn a_figure_that_is_corrected_today_forecasts_no_violation() {
+    let estate = with_typo().await;
+    for day in 1..=4 {
+        estate.at(day * DAY);
+        estate.report("s1", 8_000).await;
+    }
+    let is_ahead = async || kinds(&estate).await.contains(&"violation_ahead".to_owned());
+    accepted(&estate, "s1", json!({"to": "2026-11-26", "from": "2026-11-26", "set_bytes": 101})).await;
+    let forecast = async || estate.get("forecast").await["items"].to_string();
+    assert!(is_ahead().await && forecast().await.contains("2026-11-27T00:00"));
+
+    accepted(&estate, "s1", json!({"to": "2026-11-26", "from": "2026-11-26", "set_bytes": 8})).await;
+    assert!(!forecast().await.contains("2026-11-27T00:00"));
+}
+
+#[tokio::test]
+async fn a_search_for_a_pool_finds_each_change_of_its_bill() {
+    let estate = with_typo().await;
+    for fields in [json!({"move_to": "shop"}), json!({"set_bytes": 1}), json!({"undo": true}), json!({"set_bytes": 2})]
+    {
+        accepted(&estate, "s2", fields).await;
+    }
+    let found = estate.get("journal?object=shop&kind=correct_usage").await;
+    assert_eq!(found["records"].as_array().expect("a list").len(), 3);
 }
 
 #[tokio::test]

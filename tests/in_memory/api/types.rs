@@ -26,7 +26,7 @@ fn round_trip(name: &str, is_page: bool, value: &Value) -> Option<Result<Value, 
             }
         };
     }
-    by_name!(Agent Attention BorrowAnswer CancelledWaiting Checksums Cluster Digest ErrorResponse ExpiringLicense Forecast Group Headroom Identity JournalChain JournalPage JournalRecord
+    by_name!(Agent Attention BorrowAnswer CancelledWaiting Checksums Cluster CorrectedUsage Digest ErrorResponse ExpiringLicense Forecast Group Headroom Identity JournalChain JournalPage JournalRecord
         Key KnownRight License LicensedUse LicenseWarnings LoginAnswer Message NoticeReceipt OidcStatus Pool Renewals Rights Role Seat SeatAnswer SeatDay SeatProof SeatType
         Settings SignedPosition Slave SlaveIdentity Source SourceDay SourceFeature SourceHolder Stack Statement Ticket Token TokenAnswer UsageChanges UsageHistory UsageHours UsageTop
         UsageTotals User UserGroup WatchedLicense)

@@ -50,6 +50,7 @@ fn corrections_survive_a_failover_a_restart_and_a_restore() {
     continue_with(&mut cluster, node);
     check(&cluster, 0);
 
+    cluster.run(&format!("{adjust} --pool web --undo")).succeeds().prints_to_stderr("has not replaced or removed");
     cluster.run(&format!("{adjust} --slave web-* --undo")).succeeds().prints("stands");
     cluster.run(&format!("{adjust} --slave web-* --undo")).succeeds().prints("no correction to remove");
     assert_eq!(cluster.get(0, "/api/v1/slaves/web-1")["warning_count"], 1);

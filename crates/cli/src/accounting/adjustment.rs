@@ -127,11 +127,6 @@ impl Adjust {
             }
         }
 
-        let mut others = statement.iter().flat_map(|statement| &statement.adjustments);
-        if others.any(|other| other.slave.is_some() && other.pool == adjustment.pool) {
-            context.out.say("note: this pool and day also have corrections of slaves, which still apply");
-        }
-
         let summary = match (replaced.as_deref(), bytes) {
             (Some([]), 0) if self.undo => "there was no adjustment to remove".to_owned(),
             (Some([]), 0) => "the usage stays as it was reported".to_owned(),

@@ -68,13 +68,12 @@ fn table(days: &[CorrectedDay]) -> String {
     print::grid(&["DAY", "SLAVE", "POOL", "REPORTED", "NOW", "WARNING"], days.iter().map(row).collect(), &[3, 4])
 }
 
-/// Says how much was moved, and names the slaves whose new reports still go to another pool.
+/// Says how much the pool is now billed for, and names the slaves whose new reports still go to another pool.
 async fn say_moved(client: &Client, days: &[CorrectedDay], pool: &str) {
-    let moved = || days.iter().filter(|day| day.moved_to.is_some());
-    let bytes = moved().map(|day| day.bytes).fold(0, u64::saturating_add);
-    print::say(&format!("{} moved to pool {pool} in total", human(bytes)));
+    let bytes = days.iter().map(|day| day.bytes).fold(0, u64::saturating_add);
+    print::say(&format!("this usage of {} is now billed to pool {pool}", human(bytes)));
 
-    let slaves: BTreeSet<&String> = moved().map(|day| &day.slave).collect();
+    let slaves: BTreeSet<&String> = days.iter().map(|day| &day.slave).collect();
     let mut elsewhere = Vec::new();
     for id in slaves.into_iter().take(MAX_CHECKED_SLAVES) {
         let slave: Result<Slave, ClientError> = client.slave(id).await;

@@ -37,7 +37,8 @@ Examples:
   quartermaster usage changes --by sourcetype";
 
 const DUPLICATE_HINT: &str = "\
-A duplicate is not counted again. If the first report was wrong, correct it with `usage adjust --slave SLAVE --set SIZE`.
+A duplicate is not counted again. If the first report was wrong, correct it with:
+  quartermaster usage adjust --slave SLAVE --day DATE --set SIZE --reason TEXT
 ";
 
 /// The levels that a license can limit.

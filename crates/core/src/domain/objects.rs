@@ -215,8 +215,8 @@ fn of_report(report: &ReportCounted) -> Objects<'_> {
 
 fn of_correction(event: &UsageCorrected) -> Objects<'_> {
     let slaves: BTreeSet<&SlaveId> = event.usage.iter().map(|(usage, _)| &usage.slave).collect();
-    let pools: BTreeSet<PoolUid> =
-        event.usage.iter().filter_map(|(usage, _)| usage.pool).chain(event.move_to).collect();
+    let receivers = event.move_to.into_iter().chain(event.earlier_receivers.iter().copied());
+    let pools: BTreeSet<PoolUid> = event.usage.iter().filter_map(|(usage, _)| usage.pool).chain(receivers).collect();
 
     let relations = std::iter::once(Main).chain(std::iter::repeat(Mentioned));
     let slaves = relations.zip(slaves.into_iter().map(Object::Slave));

@@ -51,7 +51,7 @@ pub(crate) fn sample_correction() -> (Command, Event) {
     };
     let withdrawals = [Meter::Pool(2), Meter::Stack("enterprise".into())].map(withdrawal).into();
     let author = Author { user: "ann".into(), at: Moment(9), reason };
-    let event = UsageCorrected { usage, set, index, move_to: Some(3), author, withdrawals };
+    let event = UsageCorrected { usage, set, index, move_to: Some(3), earlier_receivers: vec![4], author, withdrawals };
     (Command::CorrectUsage(Box::new(request)), Event::UsageCorrected(Box::new(event)))
 }
 

@@ -67,7 +67,8 @@ pub struct CorrectedDay {
     pub reported_bytes: u64,
     /// The bytes that are billed.
     pub bytes: u64,
-    /// The warning of `pool` for this day; null if its reports did not exceed its quota.
+    /// The warning of `pool` for this day; absent if its reports did not exceed its quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<CorrectedWarning>,
 }
 

@@ -8,7 +8,7 @@ use crate::native::schema;
 use crate::native::views::accounting::name_of;
 
 pub(super) fn event(event: UsageCorrected, state: &State) -> schema::Event {
-    let UsageCorrected { usage, set, index, move_to, author, withdrawals } = event;
+    let UsageCorrected { usage, set, index, move_to, earlier_receivers: _, author, withdrawals } = event;
     let day = |(SlaveDay { day, slave, pool }, bytes)| schema::ReportedDay {
         day: day.into(),
         slave: slave.into(),

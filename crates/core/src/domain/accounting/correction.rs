@@ -60,6 +60,8 @@ pub struct UsageCorrected {
     pub set: Option<u64>,
     pub index: Option<Name>,
     pub move_to: Option<PoolUid>,
+    /// The pools to which this usage had been moved before, and whose bills therefore change too.
+    pub earlier_receivers: Vec<PoolUid>,
     pub author: Author,
     /// The withdrawals of the corrected pools and their stacks on those days, as they are afterwards. A replay of the
     /// audit records lacks the late reports from which they follow.
@@ -289,7 +291,9 @@ fn checked(state: &State, user: &Name, request: &CorrectUsage) -> Result<UsageCo
     };
     let move_to = move_to.map(find).transpose()?;
     let author = Author { user: user.clone(), at: state.now, reason };
-    Ok(UsageCorrected { usage, set, index, move_to, author, withdrawals: Vec::new() })
+    let moves = usage.iter().filter_map(|(usage, _)| get(state, usage)?.moved.as_ref());
+    let earlier_receivers = moves.map(|moved| moved.to).collect::<BTreeSet<_>>().into_iter().collect();
+    Ok(UsageCorrected { usage, set, index, move_to, earlier_receivers, author, withdrawals: Vec::new() })
 }
 
 /// A pool's day from which adjustments would subtract more than it has.

@@ -5,6 +5,7 @@
 //! the command is submitted.
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
+use quartermaster_core::domain::accounting::correction;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::time::Day;
@@ -17,7 +18,7 @@ use super::period;
 use crate::error::BadRequest;
 use crate::native::handlers::{Call, Result, bad_body, done};
 use crate::native::schema::{NewAdjustment, UsageAdjustment};
-use crate::native::views::accounting::usage_adjustment;
+use crate::native::views::accounting::{name_of, usage_adjustment};
 use crate::submit::origin;
 
 pub(in crate::native) async fn put(call: &mut Call) -> Result {
@@ -49,7 +50,15 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
         check_index(call, day, index, replaced.fold(0, i64::saturating_add), request.bytes.min(0).unsigned_abs())?;
     }
 
-    call.submit(command, &body).await.map(|_| done())
+    // An older command takes the corrections in a statement for an adjustment that this request replaces.
+    let has_corrections =
+        correction::effects(state, day, day).any(|effect| name_of(state, effect.target.pool) == request.pool);
+
+    call.submit(command, &body).await?;
+    if !has_corrections {
+        return Ok(done());
+    }
+    Ok(done().with_warning("this pool and day also have corrections of slaves, which this has not replaced or removed"))
 }
 
 /// Returns the request's reason, which statements will show.

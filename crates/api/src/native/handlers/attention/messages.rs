@@ -5,6 +5,8 @@
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
+use quartermaster_core::domain::accounting::withdrawal::{self, Meter};
+use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::warning::{self, PoolWarnings};
 use quartermaster_core::domain::name::{Map, Name, hex};
@@ -34,11 +36,15 @@ pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
 
     let sized_sums = LazyCell::new(|| pool::sized_sums(state));
     let warnings = LazyCell::new(|| warnings_by_pool(state));
-    let to_item = |message: &MessageView| AttentionItem {
-        due_at: deadline(state, message, &sized_sums).map(Into::into),
-        day: matches!(message.category, Category::PoolOverQuota | Category::StackOverQuota)
-            .then(|| state.calendar.today.into()),
-        ..of_message(state, message, || warnings[&message.pool])
+    let to_item = |message: &MessageView| {
+        let is_overage = matches!(message.category, Category::PoolOverQuota | Category::StackOverQuota);
+        let day = is_overage.then(|| state.calendar.today.into());
+        let item = AttentionItem { day, ..of_message(state, message, || warnings[&message.pool]) };
+        if is_overage && is_corrected(state, message, &sized_sums) {
+            let step = "a correction avoids the warning, unless more usage arrives; this item ends at midnight";
+            return AttentionItem { next_step: step.to_owned(), ..item.offer(Remedy::Inspect, "") };
+        }
+        AttentionItem { due_at: deadline(state, message, &sized_sums).map(Into::into), ..item }
     };
 
     // Some items have no message, and follow those that do.
@@ -198,6 +204,21 @@ fn renewal_command(state: &State, message: &MessageView) -> String {
     let key = in_vendor_format.and_then(|license| state.licensing.keys.get(license.key.as_ref()?));
     let is_copy = key.is_some_and(|key| key.label.starts_with(OWN_KEY_LABEL));
     if is_copy { "license issue --from FILE" } else { "license add FILE" }.to_owned()
+}
+
+/// Returns true if the pool or stack of a message about today's overage is within its quota after corrections.
+fn is_corrected(state: &State, message: &MessageView, sized_sums: &Map<Name, u64>) -> bool {
+    let today = state.calendar.today;
+    let found = if message.category == Category::PoolOverQuota {
+        let pool = state.pools.by_name.get(&message.pool);
+        pool.map(|pool| (Meter::Pool(pool.uid), pool.used.on(today), pool::effective_quota(state, pool, sized_sums)))
+    } else {
+        let stack = state.licensing.stacks.get(&message.stack);
+        stack.map(|stack| (Meter::Stack(stack.id.clone()), stack.used.on(today), stack.quota_bytes))
+    };
+    found.is_some_and(|(meter, used_bytes, quota_bytes)| {
+        !withdrawal::counted(state, today, &meter, DayUse { used_bytes, quota_bytes }).is_over()
+    })
 }
 
 /// Returns the time by which an operator should act: a license's expiry, or midnight for an exceeded quota. Returns

@@ -9,6 +9,7 @@ mod selection;
 use quartermaster_core::domain::accounting::correction::{self, CorrectUsage};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::health::{Advice as _, item, kinds};
 use quartermaster_replica::check_rules_version;
 use quartermaster_types::quantity::volume;
@@ -33,9 +34,14 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     command.reason = required_reason(call)?;
     check_fields(&request)?;
 
-    let Selection { usage, notes } = Selection::of(call.view(), &request)?;
+    let Selection { usage, mut notes } = Selection::of(call.view(), &request)?;
     command.usage.clone_from(&usage);
     check_totals(call, &command)?;
+
+    let has_index = |day| call.view().usage.on(day, Dimension::Index).keys().any(|index| !index.is_empty());
+    if command.set.is_some() && command.index.is_none() && usage.iter().any(|(one, _)| has_index(one.day)) {
+        notes.push("Statements by index leave this out. If you bill by index, repeat it with --index.".to_owned());
+    }
 
     let reply = call.submit(Command::CorrectUsage(Box::new(command)), &body).await?;
     Ok(Response::ok(&result::describe(&reply.view.state, &request, &usage, notes)))

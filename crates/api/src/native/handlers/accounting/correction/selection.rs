@@ -196,7 +196,9 @@ fn figure_to_set(
         let pool = match filter.pool {
             Some(name) => Some(state.pools.by_name.get(name).ok_or_else(|| missing("pool", name))?.uid),
             None if day == state.calendar.today => expected_pool(state, slave, day),
-            None => figures.only_pool(slave).ok_or_else(|| unknown(state, slave, day, Unknown::Pool))?,
+            None => figures.only_pool(slave).ok_or_else(|| {
+                bad_body(format!("slave {slave} had no usage on {day}, and its pool is not known; name it with --pool"))
+            })?,
         };
         usage.insert(SlaveDay { day, slave: slave.clone(), pool }, 0);
     }
