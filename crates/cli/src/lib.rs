@@ -314,13 +314,13 @@ impl<S: Server> Cli<S> {
             };
         }
 
-        let Err(failure) = cli.run(server) else { return ExitCode::SUCCESS };
-        if matches!(failure.exit, Exit::NotAllowed | Exit::NoNode) {
-            // Requesting the time zone for the message would fail in the same way.
-            times::skip_lookup();
+        // Many commands word their result as if it had happened, and a long output scrolls the first notice away.
+        let is_dry_run = cli.client.is_dry_run() && cli.command.can_preview();
+        let code = cli.run(server).map_or_else(|failure| report(&failure), |()| ExitCode::SUCCESS);
+        if is_dry_run {
+            print::say("dry run: nothing was changed");
         }
-        failure.print();
-        ExitCode::from(failure.exit)
+        code
     }
 
     /// Parses a command line, ignoring the `QUARTERMASTER_*` variables. Tests use this to be independent of who runs them.
@@ -382,6 +382,16 @@ impl<S: Server> Cli<S> {
         // that it used instead.
         outcome.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
     }
+}
+
+/// Prints a failure, and returns its exit code.
+fn report(failure: &Failure) -> ExitCode {
+    if matches!(failure.exit, Exit::NotAllowed | Exit::NoNode) {
+        // Requesting the time zone for the message would fail in the same way.
+        times::skip_lookup();
+    }
+    failure.print();
+    ExitCode::from(failure.exit)
 }
 
 /// True if clap responds to the arguments with a help text.

@@ -179,3 +179,22 @@ fn status_and_the_pool_list_show_the_worst_pools_first() {
     assert_eq!(names("--state OVER --sort used"), "a d c b");
     assert_eq!(names("--state violating"), "");
 }
+
+#[test]
+fn a_dry_run_ends_by_saying_that_nothing_was_changed() {
+    const NOTICE: &str = "dry run: nothing was changed";
+    let cluster = Cluster::licensed(1);
+    cluster.run("pool create web --quota 1MB").succeeds();
+
+    for (command, code) in [
+        ("pool delete web", 0),
+        ("pool edit web --quota 2MB -o json", 0),
+        ("pool create shop --quota 1MB -o csv", 0),
+        ("pool delete missing", 7),
+    ] {
+        let dry = cluster.run(&format!("{command} --dry-run"));
+        assert_eq!(dry.exits(code).stderr().lines().last(), Some(NOTICE), "{command}");
+        assert!(!dry.stdout().contains(NOTICE), "{command}");
+    }
+    assert!(!cluster.run("pool delete web").succeeds().stderr().contains(NOTICE));
+}
