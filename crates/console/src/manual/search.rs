@@ -1,4 +1,5 @@
-//! Finds the sections that contain all significant words of a query. There are no operators.
+//! Finds the sections that contain the significant words of a query, those with the most words first. There are no
+//! operators.
 
 use std::cmp::Reverse;
 
@@ -15,7 +16,7 @@ const MAX_WORDS_BEFORE_MATCH: usize = 10;
 
 /// The words of a question that its answer need not contain.
 const FILLER_WORDS: [&str; 11] = ["a", "an", "can", "do", "does", "how", "i", "my", "the", "to", "why"];
-/// Results from this page are ranked last, because its long sections match most queries.
+/// Among equally complete matches, those from this page come last, because its long sections match most queries.
 const CHANGELOG: &str = "CHANGELOG.md";
 
 /// A link to a section, with a sample of its text.
@@ -34,6 +35,8 @@ pub(super) struct Results {
 /// The quality of a match. Ranks are compared field by field, and the greater one is better.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    /// A reader often adds a word that the right section lacks, so that must not exclude it.
+    words_found: usize,
     is_outside_changelog: bool,
     heading_is_phrase: bool,
     words_in_heading: usize,
@@ -60,15 +63,17 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
         for section in &article.sections {
             let heading = section.heading.to_ascii_lowercase();
             let text = section.text.to_ascii_lowercase();
-            if words.iter().all(|word| heading.contains(word) || title.contains(word) || text.contains(word)) {
-                let words_in = |place: &str| words.iter().filter(|word| place.contains(**word)).count();
-                let rank = Rank {
-                    is_outside_changelog: article.path != CHANGELOG,
-                    heading_is_phrase: heading == phrase,
-                    words_in_heading: words_in(&heading),
-                    text_has_phrase: text.contains(&phrase),
-                    words_in_title: words_in(&title),
-                };
+            let is_found = |word: &&&str| heading.contains(*word) || title.contains(*word) || text.contains(*word);
+            let words_in = |place: &str| words.iter().filter(|word| place.contains(**word)).count();
+            let rank = Rank {
+                words_found: words.iter().filter(is_found).count(),
+                is_outside_changelog: article.path != CHANGELOG,
+                heading_is_phrase: heading == phrase,
+                words_in_heading: words_in(&heading),
+                text_has_phrase: text.contains(&phrase),
+                words_in_title: words_in(&title),
+            };
+            if rank.words_found > 0 {
                 matches.push((rank, article, section));
             }
         }
@@ -81,7 +86,8 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
         title: article.breadcrumbs(&section.anchor),
         excerpt: excerpt(&section.text, &words),
     });
-    Ok(Results { summary: summary(matches.len()), hits: hits.collect() })
+    let complete = matches.iter().take_while(|(rank, _, _)| rank.words_found == words.len()).count();
+    Ok(Results { summary: summary(matches.len(), complete), hits: hits.collect() })
 }
 
 fn significant_words(query: &str) -> Vec<&str> {
@@ -90,18 +96,28 @@ fn significant_words(query: &str) -> Vec<&str> {
     if others.is_empty() { fillers } else { others }
 }
 
-fn summary(count: usize) -> String {
-    match count {
-        0 => "No section contains all of these words.".to_owned(),
-        1 => "1 section matches.".to_owned(),
-        2..=MAX_RESULTS => format!("{count} sections match."),
-        _ => format!("{count} sections match. These are the best {MAX_RESULTS}."),
+/// Describes the number of sections that match, of which `complete` have all the words.
+fn summary(count: usize, complete: usize) -> String {
+    let found = match (count, complete) {
+        (0, _) => return "No section contains any of these words.".to_owned(),
+        (_, 0) => "No section contains all of these words.".to_owned(),
+        (_, 1) => "1 section contains all of these words.".to_owned(),
+        _ => format!("{complete} sections contain all of these words."),
+    };
+    if complete > MAX_RESULTS {
+        format!("{found} These are the best {MAX_RESULTS}.")
+    } else if count > complete {
+        format!("{found} Those with only some of them follow.")
+    } else {
+        found
     }
 }
 
-/// Returns the text around the longest word of the query, which is usually the most specific one.
+/// Returns the text around the longest word of the query that it has, which is usually the most specific one.
 fn excerpt(text: &str, query: &[&str]) -> String {
-    let longest = query.iter().copied().max_by_key(|word| word.len()).unwrap_or_default();
+    let lowercase = text.to_ascii_lowercase();
+    let present = query.iter().copied().filter(|word| lowercase.contains(word));
+    let longest = present.max_by_key(|word| word.len()).unwrap_or_default();
     let words: Vec<&str> = text.split(' ').collect();
     let found = words.iter().position(|word| word.to_ascii_lowercase().contains(longest)).unwrap_or(0);
 

@@ -73,12 +73,20 @@ async fn a_moved_page_redirects_and_a_split_page_links_to_its_sections() {
 }
 
 #[tokio::test]
-async fn a_search_needs_all_words_and_lists_headings_first() {
+async fn a_search_lists_the_sections_with_the_most_words_first_and_then_headings() {
     for query in ["WAIT  queue", "How do I queue to wait?"] {
-        assert_eq!(hits(&search(query).await), ["guides/jobs.md#queue", "guides/jobs.md#run-jobs"]);
+        let found = search(query).await;
+        assert_eq!(hits(&found), ["guides/jobs.md#queue", "guides/jobs.md#run-jobs", "guides/jobs.md#queue-1"]);
+        found.is(200, "2 sections contain all of these words. Those with only some of them follow.");
     }
-    for query in ["queue welcome", "hidden", "unlisted"] {
-        search(query).await.is(200, "No section contains");
+
+    // A word that no section has changes the summary, but not the order.
+    let found = search("wait queue firewall").await;
+    assert_eq!(hits(&found), hits(&search("wait queue").await));
+    found.is(200, "No section contains all of these words. Those with");
+
+    for query in ["hidden", "unlisted"] {
+        search(query).await.is(200, "No section contains any");
     }
     search(" ").await.is(200, "Enter the words");
 }
@@ -102,6 +110,6 @@ async fn queries_and_results_are_limited() {
 
     let text: &str = "# Seat\n".repeat(31).leak();
     let found = get(Manual { files: vec![("README.md", text)].leak(), ..MANUAL }, "search?q=seat").await;
-    found.is(200, "31 sections match");
+    found.is(200, "31 sections contain all");
     assert_eq!(hits(&found).len(), 30);
 }
