@@ -83,9 +83,10 @@ class Tour:
         survivor = self.nodes[-1]["api"]
         user = self.admin["username"]
         addresses = ",".join(node["api"] for node in self.nodes)
+        console = f"Console: {survivor}/ui/   user {user}   password {self.admin['password']}"
         lines = [
             "",
-            f"Console: {survivor}/ui/   user {user}   password {self.admin['password']}",
+            console,
             "  Who used up the quota? On Today, open the pool web.",
             f"  Renew the license that expires: open it on Today, press Renew, and choose {self.sample.renewal}",
             "",
@@ -114,6 +115,8 @@ class Tour:
             f"The cluster's time zone is {self.sample.fleet.zone}, so its date may differ from yours. It is mid-afternoon there,",
             "which means that today already has usage, and does not end while you look around.",
             "",
+            # The first mention has scrolled off a small terminal by now.
+            console,
             "The slaves go on reporting. Ctrl-C stops everything.",
         ]
         print("\n".join(lines), flush=True)

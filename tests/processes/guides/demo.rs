@@ -156,6 +156,7 @@ fn a_new_user_gets_from_the_readme_through_the_demo_to_the_tutorial() {
     let mut demo = start_demo(terminal.cluster());
     let screen = demo.wait_for("Ctrl-C stops everything");
     assert!(!screen.contains("warning: "), "{screen}");
+    assert!(screen.lines().rev().take(2).any(|line| line.starts_with("Console: ")), "{screen}");
 
     // The demo names the ports that it would have preferred.
     for (api, metrics) in API_ADDRESSES.into_iter().zip(METRICS_ADDRESSES) {
@@ -166,7 +167,8 @@ fn a_new_user_gets_from_the_readme_through_the_demo_to_the_tutorial() {
     terminal.paste(&[change_directory, alias]);
     terminal.run(&login).succeeds();
     terminal.follow(&steps_of("README.md"));
-    terminal.run("./kill-leader").fails().prints("n1 is already down");
+    terminal.run("./kill-leader").succeeds();
+    terminal.run("./kill-leader").fails().prints("is already down");
 
     paste_requests(&terminal, &screen);
     let [sign] = commands_below(&screen, "To change a body");
