@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quartermaster_client::types::{Page, PoolGate};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::native::rfc3339;
-use quartermaster_system::room;
+use quartermaster_system::{room, stderr};
 use quartermaster_types::text::{controls_terminal, escape_controls};
 use quartermaster_types::{duration, quantity};
 use rustix::fs::{FileType, fstat};
@@ -188,13 +188,13 @@ fn check_room(bytes: u64) -> std::io::Result<()> {
 /// Prints a message on standard error. Write errors are ignored, because the command has already taken effect.
 pub fn say(message: &str) {
     let lines: Vec<String> = times::in_text(message).split('\n').map(plain).collect();
-    drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
+    stderr::write(lines.join("\n") + "\n");
 }
 
 /// Like [`say`], but does not convert times to the cluster's time zone. Use it for a command that people copy, where a
 /// name may look like a time.
 pub(super) fn say_verbatim(line: &str) {
-    drop(writeln!(std::io::stderr().lock(), "{}", plain(line)));
+    stderr::write(plain(line) + "\n");
 }
 
 /// Formats `items` as a borderless table.

@@ -115,6 +115,7 @@ names! {
     HTTP_SHED = "quartermaster_http_shed_total";
     AUTH_FAILURES = "quartermaster_auth_failures_total";
     RATE_LIMITED = "quartermaster_rate_limited_total";
+    DROPPED_LOG_LINES = "quartermaster_dropped_log_lines_total";
     TLS_EXPIRY = "quartermaster_tls_certificate_expiry_timestamp_seconds";
     TOKEN_EXPIRY = "quartermaster_token_expiry_timestamp_seconds";
     OIDC_SETTINGS = "quartermaster_oidc_settings_info";
@@ -483,6 +484,7 @@ pub const ALL: &[Metric] = &[
             &["redis", "busy"],
         ],
     ),
+    recorded(DROPPED_LOG_LINES, Counter, "Log lines that were dropped because standard error was not read."),
     recorded(RATE_LIMITED, Counter, "Requests rejected by a rate limit.").labelled(&["dialect"], &[&["native"]]),
     scraped(CLUSTER_SHARDS_LIMIT, "Shards allowed by the active license; an alias for older dashboards.", &SHARDS),
     scraped(LICENSE_SHARDS_LIMIT, "Shards allowed by the active license.", &SHARDS),

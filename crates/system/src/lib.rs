@@ -6,5 +6,6 @@ pub mod logging;
 pub mod open_files;
 pub mod room;
 pub mod space;
+pub mod stderr;
 pub mod systemd;
 pub mod zone;

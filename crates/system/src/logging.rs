@@ -145,12 +145,11 @@ pub enum LoggingError {
 /// # Errors
 /// Fails if the filter is invalid, or logging has already been started.
 pub fn start(filter: &str, format: LogFormat) -> Result<(), LoggingError> {
-    let (directives, unknown) = directives(filter);
-    let filter =
-        EnvFilter::try_new(&directives).map_err(|source| LoggingError::Filter { filter: filter.to_owned(), source })?;
+    let (filter, unknown) = parse_filter(filter)?;
+    super::stderr::start_queue().map_err(|error| LoggingError::Install(error.into()))?;
 
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(super::systemd::Stderr::new());
-    // Reporting a failed write would panic, because the report goes to the same file, which may be on a full disk.
+    // Internal errors would bypass the queue, and cause a panic if the file is on a full disk.
     let lines = lines.log_internal_errors(false);
     let lines = if io::stderr().is_terminal() { lines } else { lines.with_ansi(false) };
 
@@ -162,10 +161,19 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LoggingError> {
     let started = if text { lines.try_init() } else { lines.json().flatten_event(true).try_init() };
     started.map_err(LoggingError::Install)?;
 
+    tracing::info!(version = env!("CARGO_PKG_VERSION"), "starting Quartermaster");
     for word in unknown {
         tracing::warn!(word, "unknown level in the log filter; using info instead");
     }
     Ok(())
+}
+
+/// Returns the filter and any unknown levels in it.
+fn parse_filter(text: &str) -> Result<(EnvFilter, Vec<String>), LoggingError> {
+    let (directives, unknown) = directives(text);
+    let filter =
+        EnvFilter::try_new(&directives).map_err(|source| LoggingError::Filter { filter: text.to_owned(), source })?;
+    Ok((filter, unknown))
 }
 
 /// Returns the normalized filter and any unknown levels in it. `EnvFilter` would treat an unknown level as a crate

@@ -17,16 +17,22 @@ pub fn notify_ready() {
 /// A writer for standard error. If that is systemd's journal, each line starts with its priority, as in sd-daemon(3).
 pub(super) struct Stderr {
     is_journal: bool,
+    has_colors: bool,
 }
 
-/// The writer for one log line. It holds the priority prefix until the first write.
-pub(super) struct Line(&'static str);
+/// The writer for one log line.
+pub(super) struct Line {
+    /// Empty after the first write.
+    priority: &'static str,
+    has_colors: bool,
+}
 
 impl Stderr {
     /// Detects the journal. Child processes inherit `JOURNAL_STREAM`, so it must match this process's actual stream.
     pub(super) fn new() -> Stderr {
         let stream = rustix::fs::fstat(io::stderr()).map(|stat| format!("{}:{}", stat.st_dev, stat.st_ino));
-        Stderr { is_journal: stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream)) }
+        let is_journal = stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream));
+        Stderr { is_journal, has_colors: io::stderr().is_terminal() }
     }
 }
 
@@ -34,17 +40,18 @@ impl MakeWriter<'_> for Stderr {
     type Writer = Line;
 
     fn make_writer(&self) -> Line {
-        Line("")
+        Line { priority: "", has_colors: self.has_colors }
     }
 
     fn make_writer_for(&self, event: &Metadata<'_>) -> Line {
-        Line(match *event.level() {
+        let priority = match *event.level() {
             _ if !self.is_journal => "",
             Level::ERROR => "<3>",
             Level::WARN => "<4>",
             Level::INFO => "<6>",
             _ => "<7>",
-        })
+        };
+        Line { priority, has_colors: self.has_colors }
     }
 }
 
@@ -68,14 +75,13 @@ fn escaped(line: &str, has_colors: bool) -> String {
 
 impl Write for Line {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut stderr = io::stderr().lock();
-        stderr.write_all(std::mem::take(&mut self.0).as_bytes())?;
-        let has_colors = stderr.is_terminal();
-        stderr.write_all(escaped(&String::from_utf8_lossy(bytes), has_colors).as_bytes()).map(|()| bytes.len())
+        let text = escaped(&String::from_utf8_lossy(bytes), self.has_colors);
+        super::stderr::write(format!("{}{text}", std::mem::take(&mut self.priority)));
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod clocks;
 mod dev;
 mod failover;
 mod health;
+mod logs;
 mod membership;
 pub(crate) mod name_lookups;
 mod one_name;

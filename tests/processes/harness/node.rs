@@ -47,6 +47,8 @@ pub(crate) struct Node {
     pub(crate) binary: PathBuf,
     pub(crate) data: PathBuf,
     pub(crate) log: PathBuf,
+    /// A file that receives standard error instead of `log`.
+    pub(crate) stderr: Option<PathBuf>,
     /// True if the API uses TLS. Connections between peers always do.
     pub(crate) encrypted: bool,
     /// How far its clock is ahead.
@@ -81,6 +83,7 @@ impl Node {
             binary: PathBuf::from(BINARY),
             data: folder.join(name),
             log: folder.join(format!("{name}.log")),
+            stderr: None,
             encrypted: false,
             days_ahead: 0,
             offset_file: None,
@@ -104,7 +107,11 @@ impl Node {
         assert!(!self.is_running(), "{} is already running", self.name);
 
         // This is the soft limit on open files that systemd sets.
-        let mut command = program_after("ulimit -Sn 1024", &self.binary)
+        let mut setup = "ulimit -Sn 1024".to_owned();
+        if let Some(file) = &self.stderr {
+            setup += &format!(" && exec 2>'{}'", file.display());
+        }
+        let mut command = program_after(&setup, &self.binary)
             .args("serve --data-dir")
             .arg(&self.data)
             .args(format!("--listen {} --peer-listen {} --metrics-listen {}", self.api, self.peer, self.metrics))

@@ -175,6 +175,7 @@ fn a_failing_counter_is_visible_in_the_cluster_and_on_the_probe_port() {
     let get = |path| exchange(address.expect(&log), "GET", path, "", b"").expect("a response");
     assert_eq!(["/livez", "/readyz", "/other"].map(|path| get(path).status), [200, 503, 404]);
     assert_contains(&get("/metrics").text(), "quartermaster_agent_failing_counters 1\n");
+    assert_contains(&get("/metrics").text(), "counter\nquartermaster_agent_dropped_log_lines_total 0\n");
 
     shipper.respond("");
     wait_for_text("null", || cluster.get(0, "/api/v1/agents")["items"][0]["counter_problem"].to_string());

@@ -119,8 +119,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             ("quartermaster_agent_closed_pools", "Number of pools that the gate keeps closed.", closed as u64),
             ("quartermaster_agent_pending_bytes", "Measured bytes that the cluster has not acknowledged.", pending),
         ];
-        Ok(gauges
-            .map(|(name, help, value)| format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}\n"))
-            .concat())
+        let dropped = (
+            "quartermaster_agent_dropped_log_lines_total",
+            "Log lines that were dropped because standard error was not read.",
+            quartermaster_system::stderr::dropped_lines(),
+        );
+        let render =
+            |kind, (name, help, value)| format!("# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}\n");
+        Ok(gauges.map(|gauge| render("gauge", gauge)).concat() + &render("counter", dropped))
     }
 }

@@ -23,6 +23,7 @@ pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
         if let Some(stats) = replica.stats() {
             export(&stats);
         }
+        counter!(metrics::DROPPED_LOG_LINES).absolute(quartermaster_system::stderr::dropped_lines());
 
         let leader = replica.status().leader;
         if leader.is_some() && leader != last_leader {

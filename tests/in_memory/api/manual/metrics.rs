@@ -21,7 +21,7 @@ fn agent_metrics() -> String {
         let strings: Vec<&str> = probes[at..].split('"').skip(1).step_by(2).take(2).collect();
         [code(strings[0]), description(strings[1])]
     });
-    table(["gauge", "meaning"], rows)
+    table(["metric", "meaning"], rows)
 }
 
 #[test]
