@@ -12,7 +12,7 @@ use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_replica::types::Member;
-use quartermaster_server::config::{NodeConfig, Settings};
+use quartermaster_server::config::{NodeConfig, Settings, SettingsFile};
 use quartermaster_server::node;
 use quartermaster_server::setup::{self, NewCluster};
 
@@ -25,7 +25,12 @@ const CLAIMS: &str = "label = 'Sample license'\nquota = '100GB'\nseats = [{ type
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the node in a new directory, which is deleted when the node stops.
-pub(super) fn serve(mut settings: Settings, parent: Option<PathBuf>, manual: Manual) -> Result<(), Failure> {
+pub(super) fn serve(
+    mut settings: Settings,
+    settings_file: Option<SettingsFile>,
+    parent: Option<PathBuf>,
+    manual: Manual,
+) -> Result<(), Failure> {
     let parent = parent.unwrap_or_else(std::env::temp_dir);
     let dir = tempfile::Builder::new().prefix("quartermaster-dev-").tempdir_in(&parent);
     let dir = dir.map_err(|error| files::cannot_write(&parent, &error))?;
@@ -36,7 +41,7 @@ pub(super) fn serve(mut settings: Settings, parent: Option<PathBuf>, manual: Man
     settings.plain_http.get_or_insert(is_local && settings.tls_cert.is_none());
     settings.peer_listen.get_or_insert((Ipv4Addr::LOCALHOST, 0).into());
     settings.log.get_or_insert_with(|| "warn,openraft=error".to_owned());
-    let config = NodeConfig { manual, ..settings.decide(dir.path().join("node")).map_err(failure)? };
+    let config = NodeConfig { manual, settings_file, ..settings.decide(dir.path().join("node")).map_err(failure)? };
 
     let host = if config.listen.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { config.listen.ip() };
     let scheme = if config.plain_http { "http" } else { "https" };

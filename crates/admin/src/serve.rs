@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quartermaster_console::Manual;
-use quartermaster_server::config::{ConfigError, NodeConfig, NodeFile, Settings};
+use quartermaster_server::config::{ConfigError, NodeConfig, NodeFile, Settings, SettingsFile};
 use quartermaster_server::node;
 use quartermaster_server::setup::form::Form;
 use quartermaster_server::setup::{self, bootstrap};
@@ -55,13 +55,18 @@ impl Serve {
             durable::sync_foreign(path);
         }
         warnings::empty_file(self.config.as_deref());
-        let file_settings = self.config.as_deref().map(Settings::read).transpose().map_err(failure)?;
-        let settings = self.settings.over(file_settings.unwrap_or_default());
+        let (settings_file, settings) = match &self.config {
+            Some(path) => {
+                let (file, settings) = SettingsFile::read(path, self.settings).map_err(failure)?;
+                (Some(file), settings)
+            }
+            None => (None, self.settings),
+        };
 
         let data_dir = match self.data_dir {
             Some(data_dir) if !self.dev => data_dir,
             // With --dev, --data-dir only says where to create the temporary directory.
-            parent => return dev::serve(settings, parent, manual),
+            parent => return dev::serve(settings, settings_file, parent, manual),
         };
 
         // If the file's existence cannot be checked, assume that it exists, so that reading it reports the real error.
@@ -79,7 +84,7 @@ impl Serve {
         setup::remove_stale_marker(&data_dir).map_err(failure)?;
         // The data may just have been copied from another disk, and the node is about to acknowledge writes on top of it.
         durable::sync_foreign_dir(&data_dir);
-        let config = NodeConfig { manual, ..settings.decide(data_dir).map_err(failure)? };
+        let config = NodeConfig { manual, settings_file, ..settings.decide(data_dir).map_err(failure)? };
         match (self.form.plan(&config).map_err(failure)?, prepared) {
             (Some(plan), _) => plan.serve(&config).map_err(failure),
             (None, Some(file)) => bootstrap::serve(&config, &file).map_err(failure),

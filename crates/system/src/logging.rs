@@ -168,6 +168,14 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LoggingError> {
     Ok(())
 }
 
+/// Checks a filter without using it.
+///
+/// # Errors
+/// Fails if [`start`] would refuse the filter.
+pub fn check_filter(filter: &str) -> Result<(), LoggingError> {
+    parse_filter(filter).map(drop)
+}
+
 /// Returns the filter and any unknown levels in it.
 fn parse_filter(text: &str) -> Result<(EnvFilter, Vec<String>), LoggingError> {
     let (directives, unknown) = directives(text);

@@ -1,10 +1,10 @@
 //! What nodes log about their settings, and how nodes and agents cope with a log that nobody reads.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
 
-use quartermaster_testkit::{Signal, assert_contains, exchange, wait_for};
+use quartermaster_testkit::{Signal, assert_contains, exchange, wait_for, wait_for_text};
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
 use serde_json::json;
 
@@ -136,4 +136,47 @@ fn the_log_begins_with_the_version_and_ends_with_the_error() {
     let (first, rest) = log.split_once('\n').expect("several lines");
     assert_contains(first, concat!(r#""version":""#, env!("CARGO_PKG_VERSION")));
     assert!(rest.starts_with("error: "), "{log}");
+}
+
+#[test]
+fn a_reload_says_what_it_did_not_apply() {
+    let mut cluster = Cluster::licensed(1);
+    let file = cluster.path("node.toml");
+    fs::write(&file, "machine = 'a'").expect("cannot write the settings");
+    cluster.nodes[0].arguments = vec![format!("--config={}", file.display())];
+    cluster.restart(0);
+
+    for (text, expected) in [
+        // A variable overrides the timer.
+        ("machine = 'a'\nheartbeat_ms = 70", "the settings are unchanged"),
+        ("machine = 'b'\nconnections = 5", r#""settings":"connections, machine""#),
+        ("machin = 'a'", "did you mean `machine`?"),
+        ("machine = '", "the next start would refuse the settings"),
+        ("machine = 'a'", "the settings are unchanged"),
+    ] {
+        fs::write(&file, text).expect("cannot write the settings");
+        let node = &cluster.nodes[0];
+        let before = node.log_length();
+        node.signal(Signal::HUP);
+        for expected in [expected, "reloaded the peer certificate"] {
+            wait_for_text(expected, || node.log_text()[before..].to_owned());
+        }
+        assert_eq!(cluster.view(0)["members"][0]["machine"], "a");
+    }
+    cluster.report("S", 1);
+}
+
+#[test]
+fn a_reload_names_a_certificate_that_the_next_start_would_miss() {
+    let mut cluster = Cluster::encrypted();
+    let file = cluster.path("node.toml");
+    fs::write(&file, "machine = 'a'").expect("cannot write the settings");
+    cluster.nodes[0].arguments = vec![format!("--config={}", file.display())];
+    cluster.restart(0);
+
+    let missing = cluster.path("missing.pem");
+    fs::write(&file, format!("tls_cert = {missing:?}\ntls_key = {missing:?}")).expect("cannot write the settings");
+    cluster.nodes[0].signal(Signal::HUP);
+    cluster.nodes[0].wait_for_log("the next start would refuse the settings");
+    assert_contains(&cluster.nodes[0].log_text(), "missing.pem");
 }

@@ -6,6 +6,7 @@
 mod folders;
 mod network;
 mod node_file;
+mod reload;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -19,6 +20,7 @@ use quartermaster_api::auth::oidc::{self, ProviderSettings};
 use quartermaster_console::Manual;
 use quartermaster_presentation::address::is_host_and_port;
 use quartermaster_types::{LogFormat, text};
+pub use reload::SettingsFile;
 use serde::Deserialize;
 
 /// Default log filter. openraft logs each failed attempt to reach a peer; Quartermaster logs an unreachable peer once.
@@ -234,17 +236,11 @@ pub struct NodeConfig {
     pub oidc: Vec<ProviderSettings>,
     /// The manual that the console serves. The binary provides it; it is not a setting.
     pub manual: Manual,
+    /// The file from `--config`, which a reload checks.
+    pub settings_file: Option<SettingsFile>,
 }
 
 impl Settings {
-    /// Reads a TOML file.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read, or has an unknown setting.
-    pub fn read(path: &Path) -> Result<Settings, ConfigError> {
-        Settings::parse(path, &read_bounded(path)?)
-    }
-
     fn parse(path: &Path, text: &str) -> Result<Settings, ConfigError> {
         let parse_error = |error| not_toml(path, text, &error);
 
@@ -348,6 +344,7 @@ impl Settings {
             log_format: self.log_format.unwrap_or_default(),
             oidc: self.oidc.unwrap_or_default(),
             manual: Manual::default(),
+            settings_file: None,
         };
         config.check()?;
         Ok(config)

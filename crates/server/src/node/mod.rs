@@ -18,6 +18,7 @@ mod join;
 mod open_files;
 mod peers_left;
 mod promotion;
+mod reload;
 mod signals;
 mod tasks;
 mod threads;
@@ -226,7 +227,7 @@ async fn serve(
     let ended = tokio::select! {
         // Tasks may end because the replica has failed, which is then the cause to report.
         biased;
-        ended = run_until_stopped(&mut signals, phase, || certificates.reload()) => ended,
+        ended = run_until_stopped(&mut signals, phase, config, &certificates) => ended,
         error = task_failure(&mut tasks, &mut listeners) => {
             tracing::error!(%error, "stopping the node");
             Err(error)
@@ -302,17 +303,21 @@ async fn shut_down(config: &NodeConfig, listeners: Vec<Listener>, context: &Cont
     context.replica.stop().await;
 }
 
-/// Waits for a signal to stop or a failure of the replica; reloads certificates on SIGHUP.
+/// Waits for a signal to stop or a failure of the replica, and reloads on SIGHUP.
 async fn run_until_stopped(
     signals: &mut signals::Signals,
     mut phase: watch::Receiver<Phase>,
-    reload: impl Fn(),
+    config: &NodeConfig,
+    certificates: &Certificates,
 ) -> Result<(), NodeError> {
     loop {
         tokio::select! {
             signal = signals.next() => match signal {
                 Signal::Stop => return Ok(()),
-                Signal::Reload => reload(),
+                Signal::Reload => {
+                    certificates.reload();
+                    reload::check_settings(config);
+                }
             },
             failed = phase.wait_for(|phase| matches!(phase, Phase::Failed(_))) => {
                 let reason = failed.map_or_else(|_| "the replica stopped unexpectedly".to_owned(), |phase| phase.to_string());

@@ -9,7 +9,7 @@ use tokio::signal::unix::{self, SignalKind};
 pub(super) enum Signal {
     /// SIGTERM or SIGINT: shut down gracefully.
     Stop,
-    /// SIGHUP: reload certificates.
+    /// SIGHUP: reload the certificates, and check the settings file.
     Reload,
 }
 
