@@ -83,7 +83,7 @@ impl Drop for BackupFiles {
 }
 
 /// Copies the current state database. The copy runs in its own task, so that it is cleaned up even if the caller is
-/// cancelled.
+/// cancelled. That task stays off the replica's thread, because removing the files waits for the disk.
 pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let copied = host::spawn(copy_files(Arc::clone(shared))).await;
     copied.unwrap_or_else(|error| Err(Unavailable::Internal(error.to_string())))

@@ -24,6 +24,7 @@ pub(crate) use real::*;
 pub(crate) use simulated::*;
 #[cfg(not(test))]
 pub(crate) use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 #[cfg(not(test))]
 pub(crate) use tokio::select;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
@@ -34,6 +35,11 @@ const FULL_QUEUE_PAUSE: Duration = Duration::from_millis(5);
 /// Starts a task.
 pub(crate) fn spawn<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
     tokio::spawn(task(future))
+}
+
+/// Starts a task on `runtime`, whichever runtime the caller is on.
+pub(crate) fn spawn_on(runtime: &Handle, future: impl Future<Output = ()> + Send + 'static) {
+    runtime.spawn(task(future));
 }
 
 /// Starts a task that ends when `tasks` is dropped.

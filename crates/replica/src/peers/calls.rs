@@ -112,7 +112,8 @@ impl Peers {
     fn open_calls(&self, peer: &Arc<Peer>) -> Result<mpsc::Sender<Job>, LinkError> {
         peer.check_pause()?;
         let (open, jobs) = mpsc::channel(MAX_QUEUED_CALLS);
-        host::spawn(run(self.local().clone(), Arc::clone(peer), jobs));
+        // The caller may be a slow request, but the connection outlives it and then also carries votes and writes.
+        host::spawn_on(self.runtime(), run(self.local().clone(), Arc::clone(peer), jobs));
         Ok(open)
     }
 

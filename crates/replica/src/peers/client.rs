@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
@@ -138,6 +139,7 @@ pub struct Peers {
 
 struct Inner {
     local: LocalNode,
+    runtime: Handle,
     /// Alternative peer addresses, by node id.
     other_addresses: BTreeMap<u64, String>,
     /// The result of [`Peers::known_addresses`] that this node saved during its previous run.
@@ -207,7 +209,7 @@ impl Drop for Inner {
 }
 
 impl Peers {
-    /// Creates a client without peers. Connections are opened on demand.
+    /// Creates a client without peers. Connections are opened on demand, and run on the current runtime.
     #[must_use]
     pub fn new(local: LocalNode) -> Self {
         Self::with_addresses(local, BTreeMap::new(), BTreeMap::new())
@@ -225,6 +227,7 @@ impl Peers {
         Self {
             inner: Arc::new(Inner {
                 local,
+                runtime: Handle::current(),
                 other_addresses,
                 recalled,
                 peers: Mutex::default(),
@@ -242,6 +245,11 @@ impl Peers {
     #[must_use]
     pub fn local(&self) -> &LocalNode {
         &self.inner.local
+    }
+
+    /// Returns the runtime on which this client was created.
+    pub(super) fn runtime(&self) -> &Handle {
+        &self.inner.runtime
     }
 
     /// Returns the check that every connection to or from a peer must pass.

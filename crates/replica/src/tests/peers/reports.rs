@@ -77,3 +77,27 @@ async fn an_older_peer_gets_only_the_calls_that_it_knows() {
 
     assert_eq!(poll(5).await.0, NodeReport { snapshot_transfer: None, just_lost: [].into(), ..full_report() });
 }
+
+#[tokio::test]
+async fn a_connection_does_not_depend_on_the_runtime_of_its_first_caller() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let peers = Peers::new(plain(1));
+    peers.set_members(&[(2, member(listener.local_addr().expect("an address")))].into());
+
+    let caller = peers.clone();
+    let first_call = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        runtime.block_on(caller.report(2, soon()))
+    };
+    let both_calls = async {
+        let first = tokio::task::spawn_blocking(first_call).await.expect("no panic");
+        [first, peers.report(2, soon()).await]
+    };
+
+    // The peer accepts only one connection.
+    let mut calls = Vec::new();
+    tokio::select! {
+        reports = both_calls => assert_eq!(reports, [Some(full_report()), Some(full_report())]),
+        ended = serve(listener, 6, &mut calls) => panic!("{ended:?}"),
+    }
+}
