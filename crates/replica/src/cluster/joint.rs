@@ -15,7 +15,7 @@ use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{EntryPayload, Membership, Precondition};
 
-use super::members::change_error;
+use super::members::{after_first_step, change_error};
 use crate::Unavailable;
 use crate::node::shared::{Raft, Shared};
 use crate::types::{Member, TypeConfig};
@@ -32,7 +32,7 @@ pub(crate) async fn change_voters(raft: &Raft, current: &Members, voters: BTreeS
     let [before] = current.get_joint_config().as_slice() else { return Err(Unavailable::Busy) };
 
     let joint = append(raft, current, vec![before.clone(), voters]).await?;
-    complete(raft, &joint).await
+    complete(raft, &joint).await.map_err(after_first_step)
 }
 
 /// Commits the second step, after which only the new voters count.

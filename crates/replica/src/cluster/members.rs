@@ -199,8 +199,10 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
         let keep_as_learner = false;
         let removal = ChangeMembers::RemoveNodes(BTreeSet::from([node]));
         change_result(raft.change_membership(removal, keep_as_learner).await)?;
+    } else {
+        return record_removal(shared, node).await;
     }
-    record_removal(shared, node).await
+    record_removal(shared, node).await.map_err(after_first_step)
 }
 
 /// Checks that the cluster can commit during and after a change of voters, and that the node `needed` takes part. The
@@ -336,7 +338,8 @@ async fn update(
     };
 
     let command = Command::Node(NodeCommand::Update { node, address: address_of(&member) });
-    if member != *current {
+    let is_new = member != *current;
+    if is_new {
         let keep_removed_voters = true;
         let new_addresses = ChangeMembers::SetNodes(BTreeMap::from([(node, member)]));
         change_result(raft.change_membership(new_addresses, keep_removed_voters).await)?;
@@ -347,7 +350,10 @@ async fn update(
     }
     // As-of queries and restores only see the addresses that are recorded in the journal.
     let deadline = Instant::now() + CHANGE_TIMEOUT;
-    submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
+    match submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await {
+        Err(error) if is_new => Err(after_first_step(error)),
+        result => result.map(drop),
+    }
 }
 
 fn address_of(member: &Member) -> NodeAddress {
@@ -475,6 +481,11 @@ pub(super) fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeCon
         ClientWriteError::LogEntryDiscarded(_) | ClientWriteError::PreconditionFailed(_) => Unavailable::Unknown,
         error => refused(error.to_string()),
     }
+}
+
+/// Converts the error of a later step. It must not claim that nothing was done, because the first step is committed.
+pub(super) fn after_first_step(error: Unavailable) -> Unavailable {
+    if error.surely_not_done() { Unavailable::Unknown } else { error }
 }
 
 fn refused(reason: String) -> Unavailable {

@@ -13,6 +13,7 @@ mod days;
 mod failover;
 mod health;
 mod history;
+mod interruptions;
 mod invariants;
 mod limits;
 mod machine;
