@@ -23,6 +23,7 @@ const WITHOUT_MAJORITY: &[(&str, &str)] = &[
         "If they are running, repair the network between their peer ports. Check which peers each node can reach.",
         "quartermaster status --addr URL",
     ),
+    ("If all nodes are up and this persists, restart them one at a time.", "systemctl restart quartermaster"),
     (
         "Only if the majority is permanently lost: stop the node with the newest record and rescue the cluster from it.",
         "quartermaster cluster rescue --data-dir /var/lib/quartermaster --operator-dir operator",

@@ -23,8 +23,9 @@ use quartermaster_types::quantity::human;
 pub use ranking::{Digest, MAX_PER_KIND, Row, is_urgent, sort};
 
 /// The next step for a cluster without a majority.
-pub const REGAIN_MAJORITY: &str = "start the nodes that are down, or repair the network between them; if half of the \
-    disks or more are lost, follow \"Rescue a cluster\" in docs/operate/recovery.md";
+pub const REGAIN_MAJORITY: &str = "start the nodes that are down, or repair the network between them; if all are up, \
+    restart them one at a time; if half of the disks or more are lost, follow \"Rescue a cluster\" in \
+    docs/operate/recovery.md";
 
 /// The number of voters, and how many of them are up.
 pub struct Voters {

@@ -29,7 +29,7 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
     let certificates = shared.certificates.lock().clone();
     // A peer stays in `reaches` for a few seconds after its last report. `just_lost` has those that are already silent.
     let mut reaches = shared.peer_reports.live();
-    reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok());
+    reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok() && !shared.peers.is_blocked(node));
     let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);
     let just_lost = reaches.iter().copied().filter(|&node| !responds(node)).collect();
 

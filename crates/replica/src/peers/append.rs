@@ -74,6 +74,8 @@ pub(crate) struct Appender {
     connecting: Option<JoinHandle<Result<Link, LinkError>>>,
     /// The number of the latest session.
     session: u64,
+    /// True if the connection only carries heartbeats, and no entries.
+    pub(super) is_for_heartbeats: bool,
 }
 
 impl Drop for Appender {
@@ -86,7 +88,7 @@ impl Drop for Appender {
 
 impl Appender {
     pub(crate) fn new(peers: Peers, peer: Arc<Peer>) -> Self {
-        Self { peers, peer, open: None, connecting: None, session: 0 }
+        Self { peers, peer, open: None, connecting: None, session: 0, is_for_heartbeats: false }
     }
 
     /// Starts a session that yields the responses to `requests` in order. It ends after the last request, the first
@@ -116,7 +118,11 @@ impl Appender {
             self.peer.check_pause()?;
             let peer = Arc::clone(&self.peer);
             let local = self.peers.local().clone();
-            self.connecting = Some(host::spawn(async move { peer.connect(local, Purpose::Append).await }));
+            self.connecting = Some(if self.is_for_heartbeats {
+                host::spawn(async move { peer.connect(local, Purpose::Append).await })
+            } else {
+                host::spawn(async move { peer.connect_for_entries(local).await })
+            });
         }
 
         let Some(connecting) = &mut self.connecting else { return Err(LinkError::Closed) };

@@ -4,7 +4,7 @@
 //! the one in the membership. The peer may still be listening at an earlier one.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -167,6 +167,8 @@ pub(crate) struct Peer {
     pub(super) calls: Mutex<Option<mpsc::Sender<Job>>>,
     /// True while the call connection is established.
     pub(super) is_connected: AtomicBool,
+    /// The number of consecutive attempts to open a connection for entries that failed while calls worked.
+    pub(super) failed_entry_connections: AtomicU32,
     /// The error of the last snapshot transfer, until the peer accepts another one.
     pub(super) snapshot_error: Mutex<Option<String>>,
     /// The peer's liveness, as indicated by its incoming connections.
@@ -465,6 +467,7 @@ impl Peer {
             rollback_guard: Mutex::default(),
             calls: Mutex::default(),
             is_connected: AtomicBool::new(false),
+            failed_entry_connections: AtomicU32::new(0),
             snapshot_error: Mutex::default(),
             presence: watch::Sender::default(),
             history,

@@ -14,6 +14,7 @@ pub(crate) mod raft_network;
 
 mod addresses;
 mod append;
+mod blockage;
 mod calls;
 pub(crate) mod client;
 mod commit_notices;

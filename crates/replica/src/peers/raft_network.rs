@@ -40,7 +40,6 @@ pub struct Network {
     appender: Appender,
     /// The retry state; set once a snapshot transfer has failed.
     retries: Option<Retries>,
-    is_for_heartbeats: bool,
     /// Reports a panic of the openraft task that owns this client, when it is dropped during unwinding.
     _alarm: PanicAlarm,
 }
@@ -52,13 +51,13 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
         let peer = self.get_or_add(target, node);
         let appender = Appender::new(self.clone(), Arc::clone(&peer));
         let alarm = PanicAlarm(Arc::clone(self.replication_panicked()));
-        Network { peers: self.clone(), peer, appender, retries: None, is_for_heartbeats: false, _alarm: alarm }
+        Network { peers: self.clone(), peer, appender, retries: None, _alarm: alarm }
     }
 
     // A separate client has a separate connection, so heartbeats never wait for entries.
     async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Network {
         let mut network = self.new_client(target, node).await;
-        network.is_for_heartbeats = true;
+        network.appender.is_for_heartbeats = true;
         network
     }
 }
@@ -184,7 +183,7 @@ impl NetStreamAppend<TypeConfig> for Network {
             let first = Pin::new(&mut input).peek().await;
             let to_rpc_error = move |error: LinkError| endpoints.rpc_error(&error, RPCTypes::AppendEntries);
 
-            if self.is_for_heartbeats
+            if self.appender.is_for_heartbeats
                 && let Some(heartbeat) = first.cloned()
             {
                 // openraft leaves the timeout to the transport, and starts no other heartbeat until this one ends.

@@ -36,7 +36,7 @@ pub struct NodeReport {
     /// True if the node has turned clients away within the last minute.
     pub is_overloaded: bool,
 
-    /// The peers that respond to the node, and that it has not rejected.
+    /// The peers that respond to the node, except those that it has rejected or cannot send entries to.
     pub reaches: Option<BTreeSet<u64>>,
     /// Those of `reaches` that have just stopped responding. `reaches` keeps them for a few seconds, so that a restart
     /// does not look like a broken link.

@@ -73,19 +73,32 @@ fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
 }
 
 /// Returns true if a stalled commit can still succeed: this leader's disk works, and a majority of voters have working
-/// disks and have responded within the given time.
+/// disks, can be sent entries, and have responded within the given time.
 fn can_commit(shared: &Shared, within: Duration) -> bool {
     // A healthy follower may be waiting for a snapshot, which a leader with a hanging disk cannot make.
     if report::own(shared).disk_hangs().is_some() {
         return false;
     }
 
-    let works = |node: u64| {
+    has_majority_with(shared, |node| {
         let last = shared.peer_reports.get(node);
-        node == shared.node || last.is_some_and(|last| last.at.elapsed() < within && last.report.disk_hangs().is_none())
-    };
+        let works = last.is_some_and(|last| last.at.elapsed() < within && last.report.disk_hangs().is_none());
+        works && !shared.peers.is_blocked(node)
+    })
+}
+
+/// Returns true if this node and the peers that satisfy `counts` are a majority of the voters.
+fn has_majority_with(shared: &Shared, counts: impl Fn(u64) -> bool) -> bool {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    voters.iter().filter(|&&node| works(node)).count() * 2 > voters.len()
+    voters.iter().filter(|&&node| node == shared.node || counts(node)).count() * 2 > voters.len()
+}
+
+/// Returns true if this node would be a useless leader, because it cannot send entries to a majority. Votes use other
+/// connections, so it could still win an election.
+fn is_blocked_from_majority(shared: &Shared) -> bool {
+    let peers = &shared.peers;
+    let has_blocked_voter = shared.published.newest().membership.voter_ids().any(|node| peers.is_blocked(node));
+    has_blocked_voter && !has_majority_with(shared, |node| peers.is_connected(node) && !peers.is_blocked(node))
 }
 
 impl Elections<'_> {
@@ -167,7 +180,7 @@ impl Elections<'_> {
             }
             // Until it has caught up once, this node's disk may be a rolled-back one. It must then not campaign without
             // an entry that another voter has applied.
-            if may_elect(self.shared, state.last_log) {
+            if may_elect(self.shared, state.last_log) && !is_blocked_from_majority(self.shared) {
                 let with_pre_vote = true;
                 self.raft.trigger().elect(with_pre_vote).await?;
             }

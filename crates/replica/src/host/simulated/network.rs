@@ -31,6 +31,8 @@ pub(crate) struct Link {
     pub drops: bool,
     /// True if the sender's connections are reset, and its new ones refused.
     pub rejects: bool,
+    /// True if the sender's large packets are lost. A connection hangs at the first one, and so does a TLS handshake.
+    pub drops_large: bool,
 }
 
 /// The sender's id and the receiver's.
@@ -148,6 +150,9 @@ impl Network {
 
         // The nodes do not spend CPU time on TLS, but its handshake still takes a second round trip.
         self.handshake(from, to, address).await?;
+        while self.link((from, to)).drops_large {
+            self.changed.notified().await;
+        }
         let listener = self.handshake(from, to, address).await?;
 
         let (client, server) = Socket::pair(self, (from, to));

@@ -15,6 +15,8 @@ use super::network::{Direction, Network};
 
 /// Maximum size of a packet. The connections on a throttled link take turns with one packet each.
 const MAX_PACKET_BYTES: usize = 4 << 10;
+/// Maximum size of a packet that passes a link which drops large ones.
+const MAX_SMALL_PACKET_BYTES: usize = 1_400;
 /// Maximum number of packets in flight in one direction.
 const MAX_PACKETS: usize = 256;
 
@@ -96,7 +98,7 @@ impl Socket {
         let Some(packet) = pipe.packets.front_mut() else { return Poll::Pending };
         let direction = (self.peer, self.local);
         let link = self.network.link(direction);
-        if link.drops {
+        if link.drops || (link.drops_large && packet.bytes.len() > MAX_SMALL_PACKET_BYTES) {
             return Poll::Pending;
         }
 
