@@ -115,6 +115,7 @@ pub struct Context {
     /// Counts the requests that are admitted while nearly all connections are in use, so that one user cannot take all
     /// the remaining ones.
     pub last_reserve: shedding::LastReserve,
+    pub nuix_renewals: nuix::Renewals,
 }
 
 impl Context {
@@ -134,6 +135,7 @@ impl Context {
             signer: None,
             audit_scan_lock: Arc::default(),
             last_reserve: shedding::LastReserve::default(),
+            nuix_renewals: nuix::Renewals::default(),
         }
     }
 
@@ -237,6 +239,11 @@ pub trait Dialect: 'static {
     /// Calls the route's handler. A dialect overrides this to add steps that all its routes share.
     fn respond(call: &mut Call) -> impl Future<Output = router::Result> + Send {
         call.handle()
+    }
+    /// Runs after every request, even one that was refused or matched no route. `served` is the route of a request
+    /// that has succeeded.
+    fn finish(_cx: &Arc<Context>, _head: &Head, _served: Option<&Route>) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
     }
     /// Converts an error to a response in this dialect's format.
     fn error(head: &Head, error: &ApiError) -> Response;

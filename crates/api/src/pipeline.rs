@@ -118,6 +118,8 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         Err(error) => ("other", Err(error), body),
     };
 
+    D::finish(&cx, &head, route.filter(|_| result.is_ok())).await;
+
     // A client can ask for headers with the cluster's id and members, which it uses for failover.
     let disclosure = route.and_then(|route| Disclosure::of(&head, route, &result));
     let mut response = match result {

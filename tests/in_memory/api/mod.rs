@@ -27,6 +27,7 @@ mod logins;
 mod manual;
 mod missing_data;
 mod moves;
+mod nuix_sessions;
 mod openapi;
 mod owners;
 mod pages;

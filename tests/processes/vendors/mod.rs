@@ -2,5 +2,6 @@
 
 mod curl;
 mod documented;
+mod nuix;
 pub(crate) mod splunk;
 mod vendor_licenses;

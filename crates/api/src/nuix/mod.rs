@@ -8,17 +8,21 @@
 mod errors;
 mod handlers;
 mod jobs;
+mod renewal;
 pub mod routes;
 mod schema;
 mod session;
 
 use std::borrow::Cow;
+use std::sync::Arc;
+
+pub use renewal::Renewals;
 
 use super::error::{ApiError, BadRequest};
 use super::request::Head;
 use super::response::Response;
-use super::router::{Result, Router};
-use super::{Call, Dialect};
+use super::router::{Result, Route, Router};
+use super::{Call, Context, Dialect};
 use crate::auth::{AuthError, Credentials};
 
 /// The header with the session token; newer services also accept Bearer.
@@ -62,14 +66,13 @@ impl Dialect for Nuix {
         }
     }
 
-    /// Handles a request, which also renews the caller's seat.
     async fn respond(call: &mut Call) -> Result {
         schema::Media::accepted(&call.head)?;
-        let response = call.handle().await?;
-        if call.caller.is_some() {
-            session::heartbeat(call).await;
-        }
-        Ok(response)
+        call.handle().await
+    }
+
+    async fn finish(cx: &Arc<Context>, head: &Head, served: Option<&Route>) {
+        renewal::renew(cx, head, served).await;
     }
 
     fn error(head: &Head, error: &ApiError) -> Response {

@@ -6,6 +6,8 @@ use super::{handlers, jobs, session};
 use crate::Needs;
 use crate::router::{Route, Router, async_route, sync_route};
 
+pub(super) const HEALTH: &str = "/svc/system/health";
+
 /// Every route. Each is also served under the other base paths, and without one. The route that starts a function is
 /// our addition: Nuix's own functions work on cases, which a license master does not have.
 pub static ROUTES: [Route; 11] = [
@@ -19,7 +21,7 @@ pub static ROUTES: [Route; 11] = [
     .quick()
     .long(),
     async_route("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))).quick(),
-    sync_route("GET", "/svc/system/health", Needs::Public, handlers::health).quick(),
+    sync_route("GET", HEALTH, Needs::Public, handlers::health).quick(),
     async_route("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call))).quick(),
     sync_route("GET", "/svc/asyncFunctions", Needs::Job, jobs::list).quick(),
     sync_route("GET", "/svc/asyncFunctions/{key}", Needs::Job, jobs::get).quick(),

@@ -1,10 +1,9 @@
 //! Login, which checks out a seat, and logout, which returns it.
-//!
-//! Nuix clients send no heartbeats, so their ordinary requests renew the lease.
 
 use std::time::Duration;
 
 use hyper::StatusCode;
+use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::policy::{Choice, Policy, current_choice};
 use quartermaster_core::domain::command::Command;
@@ -23,7 +22,7 @@ use tokio::time::Instant;
 
 use super::handlers::render;
 use super::schema::{LoginResponse, Media, Members};
-use crate::auth::{AuthError, Caller, token};
+use crate::auth::{AuthError, Credentials, token};
 use crate::error::{ApiError, BadRequest};
 use crate::router::Result;
 use crate::{Call, borrow_proof, checkout_metrics, idempotency_key, login, submit};
@@ -61,7 +60,7 @@ impl LoginRequest {
     }
 }
 
-/// Grants a token, a seat and its workers, or none of them. A token that the client sends is ignored.
+/// Grants a token, a seat and its workers, or none of them. A token that the client sends has no effect on that.
 pub(super) async fn login(call: &mut Call) -> Result {
     let media = Media::accepted(&call.head)?;
     let body = call.body.read(&call.head, call.cx.limits.login_bytes).await?;
@@ -133,6 +132,13 @@ pub(super) fn own_session(call: &Call) -> Result<u64> {
     found.ok_or_else(|| AuthError::Wrong.into())
 }
 
+/// Returns the session that a token was issued for, without checking that the token is still valid.
+pub(super) fn session_of_token(state: &State, credentials: &Credentials) -> Option<u64> {
+    let Credentials::Token(text) = credentials else { return None };
+    let token = state.accounts.tokens.with_hash(&sha256(&[text.as_bytes()]))?;
+    state.seats.tokens.get(&token.id).copied()
+}
+
 /// Ends the session of the request's token: at once, or when its jobs are done. Never ends another session.
 pub(super) async fn logout(call: &mut Call) -> Result {
     let media = Media::accepted(&call.head)?;
@@ -186,37 +192,5 @@ async fn wait_until_ended(call: &Call, session: u64) -> Result<()> {
         call.cx.replica.journal(Page { after, limit: 1 }, remaining).await?;
         // The journal's wait can end early. The sleep keeps that from becoming a busy loop.
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Returns the session of the caller's token, if its lease is due for renewal.
-fn session_to_renew(state: &State, caller: &Caller) -> Option<u64> {
-    if caller.closing {
-        return None;
-    }
-
-    let session = session_of(state, caller.actor.credential)?;
-    let session = state.seats.sessions.get(&session)?;
-    let lease_ms = state.seats.lease_ms(session);
-    let ends_soon = session.ends.0.saturating_sub(state.now.0) <= lease_ms / 2;
-    (!session.borrowed && ends_soon).then_some(session.id)
-}
-
-/// Renews the caller's seat. One heartbeat in the second half of a lease is enough.
-pub(super) async fn heartbeat(call: &mut Call) {
-    let view = match call.view.take() {
-        Some(view) => view,
-        // A write has already released its view.
-        None => match call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
-            Ok(view) => view,
-            Err(_) => return,
-        },
-    };
-    let Some(id) = session_to_renew(&view.state, call.caller()) else { return };
-    drop(view);
-
-    let command = Command::Seat(SeatCommand::Heartbeat { id });
-    if let Err(error) = call.submit(command, b"beat").await {
-        tracing::debug!(?error, "cannot renew a session's lease");
     }
 }
