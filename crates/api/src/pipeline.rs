@@ -170,9 +170,9 @@ enum Place {
 }
 
 /// Returns true if a list is short enough to be quick, according to this node's newest state.
-async fn has_few_rows(cx: &Context, head: &Head, rows: fn(&State) -> usize) -> bool {
+async fn has_few_rows(cx: &Context, head: &Head, rows: fn(&State, &Head) -> usize) -> bool {
     let view = cx.replica.view(Consistency::Stale, head.deadline).await;
-    view.is_ok_and(|view| rows(&view.state) <= MAX_QUICK_ROWS)
+    view.is_ok_and(|view| rows(&view.state, head) <= MAX_QUICK_ROWS)
 }
 
 /// Returns where a request for a quick route runs, which depends on its size.

@@ -13,6 +13,7 @@ use smallvec::SmallVec;
 use utoipa::ToSchema;
 
 use super::error::ApiError;
+use super::request::Head;
 use super::response::Response;
 use super::{Call, Needs};
 
@@ -32,7 +33,7 @@ pub enum Effort {
     /// The work cannot grow with the slaves, pools or sessions. The request runs on the thread that received it.
     Quick,
     /// The response lists as many rows as this function returns. The request is quick up to `MAX_QUICK_ROWS`.
-    Rows(fn(&State) -> usize),
+    Rows(fn(&State, &Head) -> usize),
     /// The request runs on the runtime for [slow requests](super::offload).
     Slow,
 }
@@ -221,7 +222,7 @@ impl Route {
         Route { effort: Effort::Quick, ..self }
     }
 
-    pub(super) const fn quick_with_few(self, rows: fn(&State) -> usize) -> Route {
+    pub(super) const fn quick_with_few(self, rows: fn(&State, &Head) -> usize) -> Route {
         Route { effort: Effort::Rows(rows), ..self }
     }
 

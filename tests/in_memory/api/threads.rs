@@ -72,7 +72,23 @@ impl Node {
     }
 
     fn send(&self, method: &str, path: &str, body: &str) -> Response {
-        let response = exchange(self.api.address, method, path, &headers(), body.as_bytes());
+        self.send_with(&headers(), method, path, body)
+    }
+
+    /// Returns the headers of a new Nuix session that has started this many functions.
+    fn nuix_session(&self, functions: usize) -> String {
+        let login = json!({"username": "admin", "password": PASSWORD, "licenseShortName": "review"});
+        let session = self.send("PUT", "/svc/authenticatedUsers/login", &login.to_string()).json();
+        let token = session["authToken"].as_str().expect("a token");
+        let headers = format!("nuix-auth-token: {token}\r\nContent-Type: application/json\r\n");
+        for _ in 0..functions {
+            self.send_with(&headers, "POST", "/svc/functions", r#"{"runMs":1}"#);
+        }
+        headers
+    }
+
+    fn send_with(&self, headers: &str, method: &str, path: &str, body: &str) -> Response {
+        let response = exchange(self.api.address, method, path, headers, body.as_bytes());
         let response = response.unwrap_or_else(|error| panic!("{method} {path}: {error}"));
         assert!(matches!(response.status, 200 | 201), "{method} {path}: {} {}", response.status, response.text());
         response
@@ -84,9 +100,9 @@ fn headers() -> String {
 }
 
 /// Sends a request without waiting for its response.
-fn begin_get(address: SocketAddr, path: &str) -> TcpStream {
+fn begin_get(address: SocketAddr, path: &str, headers: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).expect("a connection");
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{}\r\n", headers())
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n{headers}\r\n")
         .expect("the request is sent");
     stream
 }
@@ -105,17 +121,26 @@ fn quick_requests_pass_slow_ones(request_threads: usize) {
         node.send("POST", "/api/v1/licenses", &signed(&format!("native stack = \"s{number}\"; quota = \"1GB\"")));
     }
 
+    let busy_session = node.nuix_session(51);
+
     let blocked = node.block_slow_threads();
     let long_query = format!("/services/server/info?f={}", "x".repeat(600));
-    let slow =
-        ["/api/v1/slaves", "/api/v1/attention", "/services/licenser/pools", "/services/licenser/stacks", &long_query];
-    let waiting = slow.map(|path| begin_get(node.api.address, path));
+    let slow = [
+        "/api/v1/slaves",
+        "/api/v1/attention",
+        "/services/licenser/pools",
+        "/services/licenser/stacks",
+        &long_query,
+        "/svc/asyncFunctions",
+    ];
+    let admin = headers();
+    let waiting = slow
+        .map(|path| begin_get(node.api.address, path, if path.starts_with("/svc") { &busy_session } else { &admin }));
 
     node.send("POST", "/api/v1/usage", r#"{"slave":"S","sequence":1,"rows":[{"bytes":9}]}"#);
     let session = node.send("POST", "/api/v1/sessions", r#"{"type":"review"}"#).json();
     node.send("POST", &format!("/api/v1/sessions/{}/beat", session["seat"]), "");
-    let login = json!({"username": "admin", "password": PASSWORD, "licenseShortName": "review"});
-    node.send("PUT", "/svc/authenticatedUsers/login", &login.to_string());
+    node.send_with(&node.nuix_session(2), "GET", "/svc/asyncFunctions", "");
     for path in [
         "/readyz",
         "/_license",

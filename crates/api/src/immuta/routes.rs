@@ -15,9 +15,10 @@ const INSTALL: Needs = Needs::Right(Right::InstallLicenses);
 pub static ROUTES: [Route; 9] = [
     async_route("POST", "/admin/license", INSTALL, |call| Box::pin(handlers::add(call))),
     sync_route("GET", "/admin/license", VIEW, handlers::list)
-        .quick_with_few(|state| state.accounts.licenses.installed().len()),
+        .quick_with_few(|state, _| state.accounts.licenses.installed().len()),
     sync_route("GET", "/admin/license/licenseStatus", VIEW, handlers::license_status).quick(),
-    sync_route("GET", "/admin/license/usage", INSTALL, usage::usage).quick_with_few(|state| state.accounts.users.len()),
+    sync_route("GET", "/admin/license/usage", INSTALL, usage::usage)
+        .quick_with_few(|state, _| state.accounts.users.len()),
     sync_route("GET", "/admin/license/{licenseId}", VIEW, handlers::get).quick(),
     async_route("DELETE", "/admin/license/{licenseId}", INSTALL, |call| Box::pin(handlers::delete(call))),
     async_route("POST", "/bim/apikey/authenticate", Needs::Public, |call| Box::pin(handlers::by_api_key(call))).quick(),

@@ -8,15 +8,23 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use serde_json::{Value, json};
 
+use super::Nuix;
 use super::handlers::render;
 use super::schema::{FunctionReference, FunctionStatus, Media, Members};
-use super::session::own_session;
-use crate::Call;
+use super::session::{own_session, session_of_token};
 use crate::error::{ApiError, BadRequest};
-use crate::router::Result;
+use crate::request::Head;
+use crate::router::{MAX_QUICK_ROWS, Result};
+use crate::{Call, Dialect as _};
 
 /// The kinds of functions, by their names in requests.
 const ACTIONS: [(&str, Kind); 2] = [("processing", Kind::Processing), ("legalHold", Kind::LegalHold)];
+
+/// Counts the functions of the request's session, but only until they are too many for a quick request.
+pub(super) fn count(state: &State, head: &Head) -> usize {
+    let session = Nuix::credentials(head).ok().and_then(|credentials| session_of_token(state, &credentials));
+    session.map_or(0, |session| state.jobs.of_session(session).take(MAX_QUICK_ROWS + 1).count())
+}
 
 /// Returns the functions of the session.
 pub(super) fn list(call: &Call) -> Result {

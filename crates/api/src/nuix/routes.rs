@@ -12,7 +12,7 @@ pub(super) const HEALTH: &str = "/svc/system/health";
 /// our addition: Nuix's own functions work on cases, which a license master does not have.
 pub static ROUTES: [Route; 11] = [
     async_route("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call)))
-        .quick_with_few(|state| state.seats.types.len()),
+        .quick_with_few(|state, _| state.seats.types.len()),
     async_route("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))).quick(),
     // A forced logout waits for the session's jobs.
     async_route("DELETE", "/svc/authenticatedUsers/{username}", Needs::Authenticated, |call| {
@@ -23,14 +23,14 @@ pub static ROUTES: [Route; 11] = [
     async_route("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))).quick(),
     sync_route("GET", HEALTH, Needs::Public, handlers::health).quick(),
     async_route("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call))).quick(),
-    sync_route("GET", "/svc/asyncFunctions", Needs::Job, jobs::list).quick(),
+    sync_route("GET", "/svc/asyncFunctions", Needs::Job, jobs::list).quick_with_few(jobs::count),
     sync_route("GET", "/svc/asyncFunctions/{key}", Needs::Job, jobs::get).quick(),
     async_route("DELETE", "/svc/asyncFunctions/{key}", Needs::Authenticated, |call| Box::pin(jobs::stop(call))).quick(),
     async_route("PUT", "/svc/asyncFunctions/{key}/status", Needs::Authenticated, |call| {
         Box::pin(jobs::set_status(call))
     })
     .quick(),
-    sync_route("GET", "/svc/asyncFunctionsQueue", Needs::Job, jobs::queue).quick(),
+    sync_route("GET", "/svc/asyncFunctionsQueue", Needs::Job, jobs::queue).quick_with_few(jobs::count),
 ];
 
 pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 1));

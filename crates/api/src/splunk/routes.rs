@@ -480,8 +480,8 @@ fn read_effort(kind: Kind, action: Action) -> Effort {
     match (kind, action) {
         // Even a single pool lists the slaves that used it, and a single message is found among those of all pools.
         (Kind::Pools | Kind::Messages, _) | (Kind::Slaves | Kind::Users, Action::List) => Effort::Slow,
-        (Kind::Licenses, Action::List) => Effort::Rows(|state| state.licensing.licenses.len()),
-        (Kind::Stacks, Action::List) | (Kind::Groups, _) => Effort::Rows(|state| state.licensing.stacks.len()),
+        (Kind::Licenses, Action::List) => Effort::Rows(|state, _| state.licensing.licenses.len()),
+        (Kind::Stacks, Action::List) | (Kind::Groups, _) => Effort::Rows(|state, _| state.licensing.stacks.len()),
         _ => Effort::Quick,
     }
 }
