@@ -5,7 +5,8 @@ from datetime import date
 from quartermaster_seat import Seat, SeatError
 
 KEY = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAfbjh64NZhYM27koVa6W36sQUKBY9U+SgUfkPrFoT2zY=\n-----END PUBLIC KEY-----"
-signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # leaves the block, which returns the seat
+# SIGTERM leaves the block, which returns the seat. A second one must not interrupt that.
+signal.signal(signal.SIGTERM, lambda *_: (signal.signal(signal.SIGTERM, signal.SIG_IGN), sys.exit(143)))
 try:
     with Seat("solver", issuers=[KEY], released=date(2027, 3, 1)) as seat:
         for model in sys.argv[1:]:

@@ -155,6 +155,15 @@ def test_the_example_runs_with_a_dev_node_and_stops_at_a_signal_or_a_loss(custom
     expect_equal(wait_until("the example has exited", example.process.poll), 143, "the exit code after SIGTERM")
     expect_equal(seats(), [], "the seats after SIGTERM")
 
+    example = start_example("terminated-repeatedly.log")
+
+    def terminate() -> object:
+        example.process.send_signal(signal.SIGTERM)
+        return example.process.poll()
+
+    expect_equal(wait_until("the example has exited", terminate, interval=0.0002), 143, "the exit code after many signals")
+    expect_equal(seats(), [], "the seats after many signals")
+
     example = start_example("released.log")
     command("seat", "release", *seats())
     example.wait_for("error: the seat is lost: an operator has released")
