@@ -54,6 +54,12 @@ pub(crate) fn wait_for_status(cluster: &Cluster, expected: &[&str]) {
 #[test]
 fn a_node_that_missed_a_change_of_the_ca_lowers_can_lose() {
     let mut cluster = Cluster::start(3);
+    // Node 3 only stays up through the connections that are already open, and each node opens them at its next poll.
+    wait_for("all nodes have reached each other", || {
+        let members = (0..3).flat_map(|index| cluster.view(index)["members"].as_array().cloned().unwrap_or_default());
+        let reached = members.filter(|member| member["applied_seq"].is_u64()).count();
+        if reached == 9 { Ok(()) } else { Err(format!("{reached} of 9")) }
+    });
     change_ca(&cluster, 2);
     wait_for_status(&cluster, &["3 of 3 up, can lose 0", "node n3 cannot reconnect: its CA is not trusted by n1, n2"]);
 
