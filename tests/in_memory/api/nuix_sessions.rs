@@ -124,6 +124,18 @@ async fn a_session_is_renewed_once_a_twentieth_of_its_lease_has_passed() {
 }
 
 #[tokio::test]
+async fn a_delayed_renewal_does_not_shorten_the_lease_of_a_running_function() {
+    let session = Session::new().await;
+    assert_eq!(session.send("POST /svc/functions", &json!({"runMs": 3 * LEASE_MS})).await.0, 201);
+    session.estate.ask_as("ann", 200, "POST sessions/1/beat", json!({})).await;
+
+    session.estate.at(4 * LEASE_MS - 1);
+    assert!(session.is_alive());
+    session.estate.at(4 * LEASE_MS + 1);
+    assert!(!session.is_alive());
+}
+
+#[tokio::test]
 async fn requests_without_a_usable_token_write_nothing() {
     let anonymous = Session::new().await;
     let closing = Session::new().await;

@@ -47,8 +47,8 @@ pub(super) async fn renew(cx: &Arc<Context>, head: &Head, served: Option<&Route>
         cx.nuix_renewals.0.lock().remove(&id);
     });
 
-    // A function extends the lease beyond its own end, and a later heartbeat would undo that. The write is therefore
-    // proposed at once, by the first poll, and normally precedes the response.
+    // A function extends the lease beyond its own end, and before rules version 16 a later heartbeat undoes that. The
+    // write is therefore proposed at once, by the first poll, and normally precedes the response.
     if (&mut renewal).now_or_never().is_some() {
         return;
     }

@@ -298,5 +298,7 @@ predicates! {
         limits_inherited_acceptances,
         /// An operator can set or move a slave's usage of a day.
         corrects_slaves,
+        /// A heartbeat does not shorten a lease that a running job has extended.
+        keeps_leases_of_jobs,
     }
 }

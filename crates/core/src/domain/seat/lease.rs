@@ -67,7 +67,12 @@ pub(super) fn heartbeat(state: &State, actor: &Actor, id: u64) -> Result<Option<
     let lease = find_own(state, actor, id)?;
     let until = match lease {
         Lease::Session(session) if session.borrowed => return Ok(None),
-        Lease::Session(session) => state.now.plus_ms(state.seats.lease_ms(session)),
+        Lease::Session(session) => {
+            let until = state.now.plus_ms(state.seats.lease_ms(session));
+            // A job extends the lease beyond its own end, and a node that lags may send a heartbeat after that.
+            let is_extended = state.rules.keeps_leases_of_jobs() && session.ends > until;
+            if is_extended && state.jobs.open_of(id).next().is_some() { session.ends } else { until }
+        }
         Lease::QueueEntry(entry) => state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms),
     };
     Ok(Some(SeatEvent::Kept { id, until }))
