@@ -11,11 +11,17 @@ const MAX_QUERY_CHARS: usize = 200;
 const MAX_WORDS: usize = 20;
 const MAX_RESULTS: usize = 30;
 
+/// The length that is added to each section's when densities are compared, so that a single sentence does not always win.
+const DENSITY_PADDING_BYTES: usize = 500;
+
 const MAX_EXCERPT_WORDS: usize = 36;
 const MAX_WORDS_BEFORE_MATCH: usize = 10;
 
 /// The words of a question that its answer need not contain.
-const FILLER_WORDS: [&str; 11] = ["a", "an", "can", "do", "does", "how", "i", "my", "the", "to", "why"];
+const FILLER_WORDS: &[&str] = &[
+    "a", "an", "are", "at", "can", "do", "does", "for", "from", "how", "i", "in", "is", "my", "of", "on", "the",
+    "this", "to", "what", "when", "where", "which", "why", "with",
+];
 /// Among equally complete matches, those from this page come last, because its long sections match most queries.
 const CHANGELOG: &str = "CHANGELOG.md";
 
@@ -42,6 +48,8 @@ struct Rank {
     words_in_heading: usize,
     text_has_phrase: bool,
     words_in_title: usize,
+    /// A long section has many words by chance, so the one in which they are most frequent is the better match.
+    density: usize,
 }
 
 /// Returns the best matches among the listed pages, or the reason why the query is invalid.
@@ -63,19 +71,23 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
         for section in &article.sections {
             let heading = section.heading.to_ascii_lowercase();
             let text = section.text.to_ascii_lowercase();
-            let is_found = |word: &&&str| heading.contains(*word) || title.contains(*word) || text.contains(*word);
-            let words_in = |place: &str| words.iter().filter(|word| place.contains(**word)).count();
+            let places = [&heading, &title, &text];
+            if !words.iter().any(|word| places.iter().any(|place| place.contains(word))) {
+                continue;
+            }
+
+            let words_in = |place: &str| words.iter().filter(|word| count(place, word) > 0).count();
+            let occurrences: usize = words.iter().map(|word| count(&text, word)).sum();
             let rank = Rank {
-                words_found: words.iter().filter(is_found).count(),
+                words_found: words.iter().filter(|word| places.iter().any(|place| count(place, word) > 0)).count(),
                 is_outside_changelog: article.path != CHANGELOG,
                 heading_is_phrase: heading == phrase,
                 words_in_heading: words_in(&heading),
                 text_has_phrase: text.contains(&phrase),
                 words_in_title: words_in(&title),
+                density: occurrences * 1_000_000 / (text.len() + DENSITY_PADDING_BYTES),
             };
-            if rank.words_found > 0 {
-                matches.push((rank, article, section));
-            }
+            matches.push((rank, article, section));
         }
     }
     // The sort is stable, so equal matches stay in reading order.
@@ -88,6 +100,14 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
     });
     let complete = matches.iter().take_while(|(rank, _, _)| rank.words_found == words.len()).count();
     Ok(Results { summary: summary(matches.len(), complete), hits: hits.collect() })
+}
+
+/// Counts the words of a text that begin with `word`. A section that only has "reports" is therefore listed for "ports", but
+/// after all that have that word.
+fn count(text: &str, word: &str) -> usize {
+    let begins_word =
+        |at: usize| !text[..at].ends_with(char::is_alphanumeric) || !word.starts_with(char::is_alphanumeric);
+    text.match_indices(word).filter(|(at, _)| begins_word(*at)).count()
 }
 
 fn significant_words(query: &str) -> Vec<&str> {

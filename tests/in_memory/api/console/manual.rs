@@ -85,6 +85,9 @@ async fn a_search_lists_the_sections_with_the_most_words_first_and_then_headings
     assert_eq!(hits(&found), hits(&search("wait queue").await));
     found.is(200, "No section contains all of these words. Those with");
 
+    // The middle of a word still matches, but does not count as the word.
+    assert_eq!(hits(&search("ueue welcome").await)[..2], ["#welcome", "guides/jobs.md#run-jobs"]);
+
     for query in ["hidden", "unlisted"] {
         search(query).await.is(200, "No section contains any");
     }
