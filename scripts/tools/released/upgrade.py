@@ -10,7 +10,7 @@ Each release is upgraded directly. Since 0.3, so is a cluster that has formed fr
 rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Rules 10 add backlogs and
 short leases, rules 11 a fair queue with limits, and notices, and rules 12 levels, unused seats and repeated revocations.
 Rules 13 add replaced renewals, and borrowed seats that end early. Under rules 14, those stay borrowed, and slaves with
-and without levels send duplicates. Rules 15 add accepted expiries.
+and without levels send duplicates. Rules 15 add accepted expiries, and rules 16 corrections of slaves.
 Since 0.5, each build also catches up from an incremental snapshot of the other.
 
 With --brief, only the first node is rolled back, and the leader is killed once while both builds run. That leaves out the
