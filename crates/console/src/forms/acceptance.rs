@@ -6,7 +6,6 @@ use quartermaster_presentation::health::ACCEPT_EXPIRY;
 use quartermaster_types::api::{ExpiringLicense, LicenseWarnings, LicenseWarningsQuery};
 use serde_json::json;
 
-use super::ActionId;
 use super::Values;
 use super::action::Action;
 use super::draft::{KEY, REASON};
@@ -49,8 +48,8 @@ pub(super) fn input(visit: &Visit, values: &Values) -> Option<Input> {
 
 /// Accepts the expiry if the user has asked for that. Returns the sentences for the notice of success, because the renewal
 /// is installed in any case.
-pub(super) async fn send(visit: &Visit, action: &Action, values: &Values) -> Vec<String> {
-    if action.id != ActionId::RenewLicense || values.get(ACCEPTS) != "true" {
+pub(super) async fn send(visit: &Visit, values: &Values) -> Vec<String> {
+    if values.get(ACCEPTS) != "true" {
         return Vec::new();
     }
 
@@ -70,6 +69,6 @@ pub(super) fn warnings(action: &Action, response: &Response) -> Vec<String> {
 
 /// Like [`warnings`], for those that have already been read.
 pub(super) fn without_command(action: &Action, mut warnings: Vec<String>) -> Vec<String> {
-    warnings.retain(|text| action.id != ActionId::RenewLicense || !text.contains(ACCEPT_EXPIRY));
+    warnings.retain(|text| !action.renews() || !text.contains(ACCEPT_EXPIRY));
     warnings
 }

@@ -13,7 +13,8 @@ use quartermaster_core::domain::name::hex;
 use serde_json::{Map, Value};
 
 use super::field::Field;
-use super::issuing::upload;
+use super::flow::Flow;
+use super::issuing::Purpose;
 use super::subject::Subject;
 use super::{ActionId, Values};
 use crate::api::{Call, Result, plain};
@@ -30,6 +31,7 @@ pub(super) struct Action {
     pub(super) operation: &'static str,
     pub(super) subject: Subject,
     pub(super) fields: &'static [Field],
+    pub(super) flow: Flow,
     /// A description of the action's effect.
     pub(super) effect: &'static str,
     pub(super) confirm: Confirm,
@@ -72,6 +74,7 @@ pub(super) const fn action(id: ActionId, title: &'static str, button: &'static s
         operation,
         subject: Subject::None,
         fields: &[],
+        flow: Flow::Plain,
         effect: "",
         confirm: Confirm::No,
         replays: false,
@@ -85,13 +88,24 @@ impl Action {
         ROUTES.iter().find(|route| route.docs.id == self.operation).expect("the tests open every action")
     }
 
-    pub(super) fn takes_licenses(&self) -> bool {
-        self.fields.iter().any(|field| field.name == upload::TEXT)
+    /// Returns true if the form's input is license files.
+    pub(super) const fn takes_licenses(&self) -> bool {
+        matches!(self.flow, Flow::License(Purpose::Install | Purpose::Renew | Purpose::Replace))
     }
 
-    /// Returns true if the action installs a license, whether from a file or not.
-    pub(super) fn installs(&self) -> bool {
-        matches!(self.operation, "installLicense" | "replaceLicense")
+    pub(super) const fn renews(&self) -> bool {
+        matches!(self.flow, Flow::License(Purpose::Renew))
+    }
+
+    /// Returns true if the action has a journal record that can hold a reason. Membership changes go through Raft
+    /// directly, and have none.
+    pub(super) fn takes_reason(&self) -> bool {
+        self.writes() && self.subject != Subject::Member
+    }
+
+    /// Returns the label of the button that performs the action.
+    pub(super) fn submit_label(&self) -> &'static str {
+        if self.id.name().starts_with("edit-") { "Save" } else { self.title }
     }
 
     pub(super) fn writes(&self) -> bool {

@@ -5,7 +5,7 @@
 //!
 //! The `subject` supplies the initial values. `effect` is shown above the form, `confirm` asks for a preview or for the
 //! subject's name, and `replays` makes the preview test the change on recent usage. `body` overrides the request's
-//! body, and `then` says what follows a success.
+//! body, `flow` adds the steps that only some forms have, and `then` says what follows a success.
 
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::settings;
@@ -15,7 +15,9 @@ use serde_json::json;
 use super::ActionId;
 use super::action::{Action, Confirm, NextStep, action};
 use super::field::{Field, Kind, field};
-use super::issuing::upload;
+use super::flow::Flow;
+use super::issuing::{Purpose, upload};
+use super::password;
 use super::subject::Subject;
 use crate::api::plain;
 
@@ -66,7 +68,7 @@ const OWNER: Field = field(
 );
 const DESCRIPTION: Field = field("description", "Description", Kind::Text, "");
 const PASSWORD: Field = field(
-    "password",
+    password::NEW,
     "Password",
     Kind::Password,
     "Leave empty to generate a one-time password, which the user must change at first sign-in.",
@@ -144,6 +146,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
+        flow: Flow::License(Purpose::Install),
         ..action(ActionId::InstallLicense, "Install license", "Install", "installLicense")
     },
     Action {
@@ -163,6 +166,7 @@ const LICENSES: &[Action] = &[
             adds to your other licenses.",
         confirm: Confirm::Preview,
         replays: true,
+        flow: Flow::License(Purpose::Issue),
         ..action(ActionId::IssueLicense, "Issue license", "Issue your own", "installLicense")
     },
     Action {
@@ -174,6 +178,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
+        flow: Flow::License(Purpose::Renew),
         ..action(ActionId::RenewLicense, "Renew license", "Renew", "installLicense")
     },
     Action {
@@ -184,6 +189,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
+        flow: Flow::License(Purpose::Replace),
         ..action(ActionId::ReplaceLicense, "Replace license", "Replace", "replaceLicense")
     },
     Action {
@@ -268,6 +274,7 @@ const POOLS: &[Action] = &[
         ],
         effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode.",
         then: NextStep::Page("pool"),
+        flow: Flow::Gate,
         ..action(ActionId::EditGate, "Edit gate", "Edit gate", "editPool")
     },
     Action {
@@ -280,6 +287,7 @@ const POOLS: &[Action] = &[
         )],
         effect: "The pool's logs pass even if its budget is spent, and still count against the license.",
         then: NextStep::Page("pool"),
+        flow: Flow::Gate,
         ..action(ActionId::OpenGate, "Open gate", "Open gate", "openGate")
     },
     Action {
@@ -442,6 +450,7 @@ const SEATS: &[Action] = &[
             RESERVATIONS,
         ],
         effect: "Jobs wait in the queue until the other license server has a free seat.",
+        flow: Flow::Binding,
         ..action(ActionId::BindSeats, "Bind seat type", "Bind a seat type", "bindSeats")
     },
     Action {
@@ -505,6 +514,7 @@ const PEOPLE: &[Action] = &[
     Action {
         fields: &[NAME, PASSWORD, ROLES, ONLY_SLAVE, ONLY_SOURCE],
         effect: "You can grant only permissions that you hold.",
+        flow: Flow::NewUser,
         ..action(ActionId::CreateUser, "Create user", "New user", "createUser")
     },
     Action {
@@ -520,6 +530,7 @@ const PEOPLE: &[Action] = &[
         effect: "This signs the user out everywhere, ends their seats and clears their lockouts. API tokens remain \
             valid. If you set your own password, so do the seats that those tokens have taken.",
         then: NextStep::Page("user"),
+        flow: Flow::Password,
         ..action(ActionId::SetPassword, "Set password", "Set password", "setPassword")
     },
     Action {
@@ -543,6 +554,7 @@ const PEOPLE: &[Action] = &[
         ],
         effect: "A token has the permissions of its user. It is shown only once.",
         then: NextStep::Token,
+        flow: Flow::Token,
         ..action(ActionId::CreateToken, "Create token", "New token", "createToken")
     },
     Action {
@@ -650,6 +662,7 @@ const CHANGES_OF_SETTINGS: &[Action] = &[
         confirm: Confirm::Preview,
         fields: SETTINGS,
         effect: "These settings apply to the whole cluster. Enter durations as 30s, 15m, 12h or 7d.",
+        flow: Flow::Settings,
         ..action(ActionId::EditSettings, "Edit settings", "Edit", "changeSettings")
     },
     Action {

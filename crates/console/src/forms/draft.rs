@@ -9,30 +9,23 @@
 //! 3. [`Draft::send`] performs the action if the request still has that fingerprint.
 //! 4. If somebody else has changed the subject in the meantime, the API refuses the request. Both changes are then
 //!    merged, and the form is shown again.
+//!
+//! A draft knows no particular action. Whatever only some forms do belongs to their [`Flow`](super::flow::Flow).
 
 use hyper::{Method, StatusCode};
-use quartermaster_api::auth::AuthError;
-use quartermaster_api::auth::password::ONE_TIME;
-use quartermaster_api::error::ApiError;
-use quartermaster_api::login::check_password;
 use quartermaster_api::response::Response;
-use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::health::kinds::OLD_AGENTS;
 use quartermaster_replica::Consistency;
-use quartermaster_types::api::{LicenseWarningsQuery, PlannedLicense, Refusal, SignedPosition, TokenAnswer};
+use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
 
-use super::ActionId;
-use super::acceptance;
 use super::action::{Action, Confirm, NextStep, fingerprint};
-use super::field::{Field, Kind, REPEATED, is_private_key};
-use super::issuing::confirmation::{Confirmation, confirm};
-use super::issuing::{self, Proposal, upload};
+use super::field::{Field, Kind};
+use super::issuing::{LicenseForm, Submission};
 use super::subject::{Subject, SubjectState};
-use super::{Values, edits, preview, requested_action, slaves, token};
+use super::{Values, edits, preview, requested_action, slaves};
 use crate::api::{self, Call, Precondition, Problem, Result, header};
 use crate::export::attachment;
 use crate::url::Url;
-use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable, sentence};
+use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable};
 use crate::visit::Visit;
 
 /// The idempotency key, so that a form that is submitted twice is applied once.
@@ -40,8 +33,6 @@ pub(super) const KEY: &str = "_key";
 /// The subject's version when the form was opened.
 pub(super) const ETAG: &str = "_etag";
 pub(super) const REASON: &str = "_reason";
-/// The old password, when users set their own.
-const OLD_PASSWORD: &str = "_old_password";
 /// The fingerprint of the request whose preview was shown.
 pub(super) const PREVIEWED: &str = "_previewed";
 /// The subject's name, as typed to confirm.
@@ -55,10 +46,8 @@ pub(super) struct Draft<'a> {
     values: Values,
     /// A warning about entered names that the cluster does not know.
     unknown_names: Option<String>,
-    /// The licenses that the node would sign for this input.
-    proposal: Option<Proposal>,
-    /// True if the preview shows a drop at the expiry of the license that is being renewed.
-    shows_drop: bool,
+    /// The further state of a form that installs licenses.
+    license: Option<LicenseForm<'a>>,
 }
 
 impl<'a> Draft<'a> {
@@ -67,7 +56,7 @@ impl<'a> Draft<'a> {
         if let Some(needs) = action.missing_right(visit) {
             return Err(visit.forbidden(needs));
         }
-        upload::keep_newest(&mut values);
+        let license = LicenseForm::new(visit, action, &mut values);
 
         let current = match action.subject.load(visit).await {
             // After a double click on Delete, the subject is already gone. Continue without it: the API recognizes the
@@ -81,21 +70,14 @@ impl<'a> Draft<'a> {
             }
             current => current?,
         };
-        Ok(Draft { visit, screen, action, current, values, unknown_names: None, proposal: None, shows_drop: false })
+        Ok(Draft { visit, screen, action, current, values, unknown_names: None, license })
     }
 
     /// Opens a form filled with the current values.
     pub(super) async fn open(visit: &'a Visit) -> Result<Draft<'a>> {
         let mut draft = Draft::new(visit, Values::default()).await?;
         draft.rebase();
-        if draft.action.id == ActionId::BindSeats {
-            for name in ["source", "feature"] {
-                draft.values.set(name, visit.param(name));
-            }
-        }
-        if draft.creates_token() {
-            token::prefill(visit, &mut draft.values);
-        }
+        draft.action.flow.prefill(visit, &mut draft.values);
         Ok(draft)
     }
 
@@ -109,13 +91,8 @@ impl<'a> Draft<'a> {
 
     /// Builds the API request for the current input.
     fn call(&self) -> Result<Call> {
-        let mut call = self.action.call(self.visit.param("name"), &self.values)?;
-        if self.creates_token() {
-            call.body = token::body(self.visit, &self.values, &call.body);
-        }
-        if self.action.installs() {
-            call.url = call.url.with("shows_replaced", true);
-        }
+        let call = self.action.call(self.visit.param("name"), &self.values)?;
+        let call = self.action.flow.complete(self.visit, &self.values, call);
 
         let condition = match self.action.subject {
             _ if !self.action.is_conditional() || !self.visit.rules.has_etags() => None,
@@ -177,21 +154,26 @@ impl<'a> Draft<'a> {
             return Err(problem);
         }
 
-        self.propose().await?;
-        if let Some(proposal) = &self.proposal {
-            let confirmation = Box::pin(confirm(self.visit, proposal, &self.values)).await?;
-            return self.confirmation_response(confirmation).await;
+        if let Some(license) = &mut self.license {
+            match license.submit(&mut self.values).await? {
+                Submission::SignedFile => {}
+                Submission::NeedsPreview => return Ok(None),
+                Submission::Installed { record, warning } => return Ok(Some(self.success_redirect(&record, &warning))),
+            }
         }
 
         self.resolve_slaves().await?;
         self.check_principal().await;
-        let one_time = self.one_time_password();
+        let one_time = self.action.flow.generate_password(self.visit, &mut self.values);
         let call = self.call()?;
 
         if self.needs_preview() && self.values.get(PREVIEWED) != fingerprint(&call.body) {
             return Ok(None);
         }
-        self.check_confirmations().await?;
+        if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
+            return Err(Problem::bad_input("the name does not match, so nothing was changed"));
+        }
+        self.action.flow.authorize(self.visit, &self.values).await?;
 
         let api = &self.visit.api;
         // A cluster that has not been upgraded to rules version 7 has no conditional writes. There, only this check
@@ -210,89 +192,6 @@ impl<'a> Draft<'a> {
         Ok(Some(self.secret_page("The one-time password", &lead.join(" "), password)))
     }
 
-    async fn propose(&mut self) -> Result<()> {
-        self.proposal = Box::pin(issuing::propose(self.visit, self.action, &mut self.values)).await?;
-        Ok(())
-    }
-
-    /// Returns the response to the confirmation of a proposal, or `None` if it needs a new preview.
-    async fn confirmation_response(&mut self, confirmation: Confirmation) -> Result<Option<Response>> {
-        Ok(match confirmation {
-            Confirmation::Missing => None,
-            Confirmation::Done { record, warnings } => {
-                let warnings = [acceptance::without_command(self.action, warnings), self.accept_drop().await].concat();
-                // `readable` shortens the warnings, which have to fit into a URL.
-                Some(self.success_redirect(&record, &readable(&warnings.join(" "))))
-            }
-            Confirmation::Repeated => {
-                self.propose().await?;
-                if !self.proposal.as_ref().is_some_and(Proposal::changes_nothing) {
-                    return Ok(None);
-                }
-                // The first request may have ended before it could accept the drop.
-                Some(self.success_redirect("", &self.accept_drop().await.join(" ")))
-            }
-        })
-    }
-
-    async fn accept_drop(&self) -> Vec<String> {
-        Box::pin(acceptance::send(self.visit, self.action, &self.values)).await
-    }
-
-    /// Checks the subject's name and the user's own password, if the form asks for them.
-    async fn check_confirmations(&self) -> Result<()> {
-        if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
-            return Err(Problem::bad_input("the name does not match, so nothing was changed"));
-        }
-
-        if self.sets_own_password() {
-            self.check_own_password(OLD_PASSWORD, "the old password is incorrect").await?;
-        }
-
-        if self.creates_token() && token::needs_password(self.visit, &self.values) {
-            if self.values.get(token::OWN_PASSWORD).is_empty() {
-                return Err(Problem::bad_input("an unrestricted token requires your password"));
-            }
-            self.check_own_password(token::OWN_PASSWORD, "your password is incorrect").await?;
-        }
-        Ok(())
-    }
-
-    /// Generates a password for another user if none was entered. Submitting the form twice yields the same one.
-    fn one_time_password(&mut self) -> Option<String> {
-        let field = self.field(Kind::Password)?;
-        if self.sets_own_password() || !self.values.get(field.name).is_empty() || self.values.get(KEY).is_empty() {
-            return None;
-        }
-
-        // `seal` hashes its arguments with the session's secret. The prefix makes the sign-in form ask for a new
-        // password.
-        let password = format!("{ONE_TIME}{}", self.visit.seal(&[ONE_TIME, self.values.get(KEY)]));
-        self.values.set(field.name, &password);
-        self.values.set(REPEATED, &password);
-        Some(password)
-    }
-
-    fn sets_own_password(&self) -> bool {
-        self.action.id == ActionId::SetPassword && self.visit.param("name") == self.visit.identity.username
-    }
-
-    fn creates_token(&self) -> bool {
-        self.action.id == ActionId::CreateToken
-    }
-
-    /// Checks the user's own password, so that an unattended browser is not enough to take over the account. A wrong
-    /// password counts as a failed login.
-    async fn check_own_password(&self, field: &str, if_wrong: &str) -> Result<()> {
-        let api = &self.visit.api;
-        let user = self.visit.identity.username.clone();
-        match check_password(&api.cx, &api.head, user, self.values.get(field).to_owned()).await {
-            Ok(_) => Ok(()),
-            Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input(if_wrong)),
-            Err(error) => Err(Problem::of(&api.head, error)),
-        }
-    }
-
     fn secret_page(&self, title: &str, lead: &str, secret: String) -> Response {
         let section = Section::new("")
             .block(Block::Secret(secret))
@@ -305,9 +204,11 @@ impl<'a> Draft<'a> {
         Ok(match self.action.then {
             NextStep::Screen | NextStep::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default().to_owned();
-                let warnings =
-                    [preview::replacements(&response), acceptance::warnings(self.action, &response)].concat();
-                self.success_redirect(&record, &[warnings, self.accept_drop().await].concat().join(" "))
+                let warnings = match &self.license {
+                    Some(license) => license.finish(&self.values, &response).await,
+                    None => api::warnings(&response),
+                };
+                self.success_redirect(&record, &warnings.join(" "))
             }
             NextStep::Token => {
                 self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
@@ -348,17 +249,9 @@ impl<'a> Draft<'a> {
         let action = self.action;
         let label = &self.current.label;
         let title = if label.is_empty() { action.title.to_owned() } else { format!("{}: {label}", action.title) };
-        let mut page =
-            Page::form(self.screen, &title).lead(format!("{} {}", self.current.details, action.effect).trim());
-
-        if self.creates_token() {
-            page = page.notice(token::notice(self.visit));
-        }
-        if matches!(action.id, ActionId::EditGate | ActionId::OpenGate) {
-            let old_agents = self.visit.attention.iter().flatten().find(|item| OLD_AGENTS.includes(item));
-            page = page.notice(old_agents.map(|item| Notice::new(Tone::Warning, sentence(&item.text))));
-        }
-        page
+        Page::form(self.screen, &title)
+            .lead(format!("{} {}", self.current.details, action.effect).trim())
+            .notice(action.flow.notice(self.visit))
     }
 
     /// Renders the form below its preview or error.
@@ -386,13 +279,11 @@ impl<'a> Draft<'a> {
             page.status = StatusCode::PRECONDITION_FAILED;
         }
 
-        let previews_license = self.action.installs()
-            && preview.as_ref().is_ok_and(|sections| !sections.is_empty())
-            && !self.proposal.as_ref().is_some_and(Proposal::changes_nothing);
-        if previews_license {
-            let renewal = " The old license stays valid until it expires, unless it is shown as replaced.";
-            let renewal = if self.action.id == ActionId::RenewLicense { renewal } else { "" };
-            page = page.lead(&format!("Nothing is installed until you confirm this preview.{renewal}"));
+        let has_preview = preview.as_ref().is_ok_and(|sections| !sections.is_empty());
+        let license = self.license.as_ref().filter(|license| has_preview && !license.changes_nothing());
+        let collapses_input = license.is_some();
+        if let Some(license) = license {
+            page = page.lead(&license.preview_lead());
         }
 
         let page = match preview {
@@ -400,7 +291,7 @@ impl<'a> Draft<'a> {
             Err(problem) if self.was_submitted() => page.problem(problem),
             Err(problem) => page.notice(Notice::from(problem)),
         };
-        page.section(Section::new("").block(self.form(previews_license).await))
+        page.section(Section::new("").block(self.form(collapses_input).await))
     }
 
     /// Merges in what another user has changed since the form was opened, and describes that change.
@@ -449,47 +340,24 @@ impl<'a> Draft<'a> {
 
         // If the dry run fails, an earlier preview must no longer count.
         let was_previewed = !self.values.take(PREVIEWED).is_empty();
-        if self.proposal.is_none() {
-            self.propose().await?;
-        }
-        if let Some(proposal) = &self.proposal {
-            let mut sections = Box::pin(proposal.sections(self.visit, self.action)).await?;
-            if was_previewed {
-                let notice = Notice::new(Tone::Warning, "This is a new preview.")
-                    .more("Your input or the cluster has changed since the last one, so review it again.");
-                sections.insert(0, Section::new("").block(Block::Notice(notice)));
-            }
-
-            // Each preview gets an idempotency key of its own.
-            self.values.set(KEY, "");
-            if self.visit.may(Right::ManageTrust) {
-                self.values.set(PREVIEWED, proposal.fingerprint().unwrap_or_default());
-            }
-            if self.action.id == ActionId::RenewLicense && proposal.fingerprint().is_some() {
-                let planned = proposal.planned().await?;
-                sections.extend(self.drop_section(&planned).await?);
-            }
+        if let Some(license) = &mut self.license
+            && let Some(sections) = license.preview_proposal(&mut self.values, was_previewed).await?
+        {
             return Ok(sections);
         }
 
         let call = self.call()?;
-        let mut sections = preview::sections(self.visit, self.action, &call).await?;
+        let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
+        let response = self.visit.api.write(&Call { url, ..call.clone() }).await?;
+        let mut sections = match &mut self.license {
+            Some(license) => license.preview_file(&self.values, &response).await?,
+            None => preview::sections(self.visit, self.action, &response).await,
+        };
         if self.needs_preview() && self.action.fields.iter().any(|field| field.kind != Kind::Document) {
             sections.insert(0, self.own_changes(&call));
         }
-        if self.action.id == ActionId::RenewLicense {
-            let planned = PlannedLicense::new(self.values.get(upload::TEXT), Vec::new());
-            sections.extend(self.drop_section(&LicenseWarningsQuery::new(vec![planned])).await?);
-        }
         self.values.set(PREVIEWED, fingerprint(&call.body));
         Ok(sections)
-    }
-
-    /// Shows what the license that is being renewed would still lose. It comes last, just above its checkbox.
-    async fn drop_section(&mut self, planned: &LicenseWarningsQuery) -> Result<Option<Section>> {
-        let renewed = Box::pin(acceptance::remaining_drop(self.visit, planned)).await?;
-        self.shows_drop = renewed.is_some();
-        Ok(renewed.map(|license| acceptance::section(self.visit, &license)))
     }
 
     /// Shows how the input differs from the form's initial values.
@@ -503,9 +371,7 @@ impl<'a> Draft<'a> {
             )
         });
 
-        let is_settings = self.action.subject == Subject::Settings;
-        let warnings =
-            if is_settings { preview::settings_warnings(self.visit, &self.current.values, call) } else { Vec::new() };
+        let warnings = self.action.flow.warnings(self.visit, &self.current.values, call);
         Section::new("Your changes").block(changes).blocks(unknown).blocks(warnings)
     }
 
@@ -521,20 +387,11 @@ impl<'a> Draft<'a> {
     /// Returns the visible inputs: the given fields, followed by the reason and the confirmation.
     fn inputs(&self, fields: Vec<Input>) -> Vec<Input> {
         let action = self.action;
-        let mut inputs = Vec::new();
-        if self.sets_own_password() {
-            let old = Input::new(OLD_PASSWORD, "Old password", Control::Line("password"));
-            inputs.push(Input { autocomplete: "current-password", is_required: true, ..old });
-        }
-        inputs.extend(self.proposal.iter().flat_map(Proposal::inputs));
-        inputs.extend(acceptance::input(self.visit, &self.values).filter(|_| self.shows_drop));
+        let mut inputs = self.license.as_ref().map(|license| license.inputs(&self.values)).unwrap_or_default();
         inputs.extend(fields);
-        if self.creates_token() {
-            inputs.extend(token::inputs(self.visit, &self.values));
-        }
+        action.flow.add_inputs(self.visit, &self.values, &mut inputs);
 
-        // Membership changes go through Raft directly, and have no record that could hold a reason.
-        if action.writes() && action.subject != Subject::Member {
+        if action.takes_reason() {
             let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
             inputs.push(Input { hint: "Optional. The reason is stored in the journal.", ..reason });
         }
@@ -546,28 +403,22 @@ impl<'a> Draft<'a> {
         inputs
     }
 
-    async fn form(mut self, previews_license: bool) -> Form {
+    async fn form(mut self, collapses_input: bool) -> Form {
         let action = self.action;
 
         // Below the preview of a license, an empty file input would suggest that the file must be chosen again.
         let mut fields = self.fields().await;
-        let collapsed = if previews_license { std::mem::take(&mut fields) } else { Vec::new() };
+        let collapsed = if collapses_input { std::mem::take(&mut fields) } else { Vec::new() };
         let inputs = self.inputs(fields);
 
         if self.values.get(KEY).is_empty() {
             self.values.set(KEY, uuid::Uuid::new_v4().to_string());
         }
-        if is_private_key(self.values.get(upload::FILES)) {
-            self.values.take(upload::FILES);
-        }
-        let hidden = action
-            .fields
-            .iter()
-            .map(Field::initial_name)
-            .chain([KEY, ETAG, PREVIEWED, upload::FILES].map(str::to_owned));
+        let files = self.license.as_ref().and(LicenseForm::hidden_field(&self.values));
+        let state = [KEY, ETAG, PREVIEWED].into_iter().chain(files).map(str::to_owned);
+        let hidden = action.fields.iter().map(Field::initial_name).chain(state);
 
         let is_preview_next = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
-        let button = if action.id.name().starts_with("edit-") { "Save" } else { action.title };
         Form {
             hidden: self.values.only(hidden).into_pairs(),
             collapsed,
@@ -576,7 +427,7 @@ impl<'a> Draft<'a> {
             is_disabled: self.read_only().is_some() && !self.was_submitted(),
             // A form that is itself in the navigation has no screen to return to.
             cancel: Some(self.return_url()).filter(|url| url.path != self.visit.here().path),
-            ..Form::post(&self.visit.here(), inputs, if is_preview_next { "Preview" } else { button })
+            ..Form::post(&self.visit.here(), inputs, if is_preview_next { "Preview" } else { action.submit_label() })
         }
     }
 }

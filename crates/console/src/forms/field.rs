@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::issuing::upload;
 use super::values::UPLOADS;
-use super::{Values, grants, slaves};
+use super::{Values, grants, password, slaves};
 use crate::api::{Problem, Result, plain};
 use crate::url::Url;
 use crate::view::{Choice, Control, Input, glossary};
@@ -242,7 +242,7 @@ impl Field {
 
     /// Returns the inputs for a new password and its confirmation. For another user, they may be left empty.
     fn password_inputs(&self, visit: &Visit) -> Vec<Input> {
-        let is_own = visit.param("name") == visit.identity.username;
+        let is_own = password::is_own(visit);
         let hint = if is_own { "At least 8 characters." } else { self.hint };
         let input = |name, label| Input {
             autocomplete: "new-password",

@@ -6,18 +6,15 @@ use std::cmp::Reverse;
 
 use quartermaster_api::response::Response;
 use quartermaster_presentation::fields::name;
-use quartermaster_presentation::issuing::can_renew;
 use quartermaster_types::api::{
     self as api, Change, DryRunChanges, DryRunReplay, ExpiringLicense, Pool, QuotaState, Replay, User, UserGroup,
 };
 use quartermaster_types::quantity::counted;
 use serde_json::Value;
 
-use super::ActionId;
 use super::acceptance;
 use super::action::Action;
-use super::{installation, issuing};
-use crate::api::{Call, Result, body};
+use crate::api::{Call, body};
 use crate::screens::licenses;
 use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Section, Table, Tone, joined, sentence, words};
@@ -31,41 +28,21 @@ const MAX_SEARCHED_POOLS: usize = 10_000;
 const MAX_NAMED_POOLS: usize = 5;
 pub(super) const NO_CHANGES: &str = "No quotas, seats, features or states would change.";
 
-/// Sends `call` as a dry run, and returns the sections that describe its effects.
-pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
-    let url = dry_run_url(visit, action, call.url.clone());
-    let response = visit.api.write(&Call { url, ..call.clone() }).await?;
-
+/// Returns the sections that describe the response to a dry run.
+pub(super) async fn sections(visit: &Visit, action: &Action, response: &Response) -> Vec<Section> {
     // One JSON object may contain a license, a list of changes and a replay. Each part that is present is shown.
-    let mut license = None;
-    if let Ok(new) = body(&response) {
-        check_renewal(visit, action, &new).await?;
-        let replaced = replacements(&response).into_iter().map(Block::text);
-        license = Some(Section::new("The license").block(licenses::facts(visit, &new)).blocks(replaced));
-    }
-    let expiring = body::<api::Page<ExpiringLicense>>(&response).map(|page| page.items).unwrap_or_default();
+    let license = body(response).ok().map(|license| license_section(visit, &license));
+    let expiring = body::<api::Page<ExpiringLicense>>(response).map(|page| page.items).unwrap_or_default();
 
-    let mut sections = Vec::from_iter(consequences(&acceptance::warnings(action, &response)));
-    match license {
-        Some(license) if action.installs() => sections.extend(installation::sections(visit, license, &response).await),
-        other => {
-            sections.extend(other);
-            sections.extend(expiring.iter().map(|license| acceptance::section(visit, license)));
-            sections.extend(effects(visit, action, &response).await);
-        }
-    }
-    Ok(sections)
+    let mut sections = Vec::from_iter(consequences(&crate::api::warnings(response)));
+    sections.extend(license);
+    sections.extend(expiring.iter().map(|license| acceptance::section(visit, license)));
+    sections.extend(effects(visit, action, response).await);
+    sections
 }
 
-/// Refuses a signed file in the form Renew if it is for something else than the form's license.
-async fn check_renewal(visit: &Visit, action: &Action, new: &api::License) -> Result<()> {
-    if action.id == ActionId::RenewLicense
-        && let Ok(old) = visit.api.get::<api::License>(Url::api("licenses").join(visit.param("name"))).await
-        && !can_renew(new, &old)
-    {
-        return Err(issuing::not_a_renewal(&old));
-    }
-    Ok(())
+pub(super) fn license_section(visit: &Visit, license: &api::License) -> Section {
+    Section::new("The license").block(licenses::facts(visit, license))
 }
 
 /// Adds the parameters that ask for a dry run with its effects.
@@ -73,7 +50,7 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
     let replay = if action.replays { REPLAY } else { "" };
     let url = url.with("dry_run", true).with("changes", true).with("replay", replay);
     // A renewal is replayed without the license that it follows. An empty value omits a parameter.
-    url.with("instead_of", if action.id == ActionId::RenewLicense { visit.param("name") } else { "" })
+    url.with("instead_of", if action.renews() { visit.param("name") } else { "" })
 }
 
 /// Returns the sections for the changes, the replay and the effects on access in the response to a dry run.
@@ -90,12 +67,6 @@ async fn effects(visit: &Visit, action: &Action, response: &Response) -> Vec<Sec
     };
     let access = access_warnings(action, visit, response).await;
     [changes, replay, access].into_iter().flatten().collect()
-}
-
-/// Returns a sentence for each license that an installation replaces.
-pub(super) fn replacements(response: &Response) -> Vec<String> {
-    let replaced = body::<api::License>(response).map(|license| license.replaced).unwrap_or_default();
-    replaced.iter().map(|old| format!("The new license replaces {}.", old.text)).collect()
 }
 
 pub(super) fn consequences(warnings: &[String]) -> Option<Section> {

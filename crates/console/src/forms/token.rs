@@ -7,12 +7,13 @@
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::Values;
+use super::{Values, password};
+use crate::api::{Problem, Result};
 use crate::view::{Control, Input, Notice, Prose, Tone};
 use crate::visit::Visit;
 
 /// The user's own password.
-pub(super) const OWN_PASSWORD: &str = "_own_password";
+const OWN_PASSWORD: &str = "_own_password";
 const UNRESTRICTED: &str = "unrestricted";
 /// The suggested lifetime. It is the maximum for people who sign in through a provider, so it works for everybody.
 const DEFAULT_LIFETIME: &str = "30d";
@@ -27,8 +28,19 @@ pub(super) fn prefill(visit: &Visit, values: &mut Values) {
 
 /// Returns true if the user asks for an unrestricted token, and must therefore confirm with their password. Before
 /// rules version 8 there are no restricted tokens, and no password is needed.
-pub(super) fn needs_password(visit: &Visit, values: &Values) -> bool {
+fn needs_password(visit: &Visit, values: &Values) -> bool {
     visit.rules.has_restricted_tokens() && values.get(UNRESTRICTED) == "true"
+}
+
+/// Checks the user's password if the token is to be unrestricted.
+pub(super) async fn authorize(visit: &Visit, values: &Values) -> Result<()> {
+    if !needs_password(visit, values) {
+        return Ok(());
+    }
+    if values.get(OWN_PASSWORD).is_empty() {
+        return Err(Problem::bad_input("an unrestricted token requires your password"));
+    }
+    password::check_own(visit, values.get(OWN_PASSWORD), "your password is incorrect").await
 }
 
 /// Adds the field `restricted` to the request's body.

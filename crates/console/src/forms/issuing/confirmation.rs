@@ -28,7 +28,7 @@ use crate::visit::Visit;
 const MAX_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(in crate::forms) enum Confirmation {
+pub(super) enum Confirmation {
     /// The user has not seen this proposal yet.
     Missing,
     /// Another request has confirmed the same preview, and has had time to finish.
@@ -38,7 +38,7 @@ pub(in crate::forms) enum Confirmation {
 }
 
 /// Installs the proposal if the form confirms it.
-pub(in crate::forms) async fn confirm(visit: &Visit, proposal: &Proposal, values: &Values) -> Result<Confirmation> {
+pub(super) async fn confirm(visit: &Visit, proposal: &Proposal, values: &Values) -> Result<Confirmation> {
     let key = values.get(KEY);
     if key.is_empty() || values.get(PREVIEWED).is_empty() {
         return Ok(Confirmation::Missing);

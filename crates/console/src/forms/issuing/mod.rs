@@ -4,19 +4,20 @@
 //! [`confirmation`] installs it. A file that was signed for Quartermaster needs none of this, and is sent to the API
 //! like the input of any other form.
 
-pub(super) mod confirmation;
+mod confirmation;
 mod copies;
+mod form;
 mod own;
 mod proposal;
 pub(super) mod upload;
 
+pub(super) use form::{LicenseForm, Submission};
 use hyper::StatusCode;
-pub(super) use proposal::Proposal;
+use proposal::Proposal;
 use quartermaster_core::signing::SignError;
 use quartermaster_presentation::issuing::{FLEXNET_HINT, Obstacle, ObstacleKind, name_and_id};
 use quartermaster_types::api::License;
 
-use super::ActionId;
 use super::Values;
 use super::action::Action;
 use crate::api::{Problem, Result};
@@ -26,24 +27,32 @@ use crate::visit::Visit;
 /// Maximum number of licenses that one form installs, which is as many as the API judges together.
 const MAX_CHANGES: usize = 100;
 
-/// Plans the form's input. Returns `None` if the node has nothing to sign for this form or file.
-pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values) -> Result<Option<Proposal>> {
+/// What a form does with licenses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Install,
+    /// Signs the site's own quota or seats, and takes no file.
+    Issue,
+    Renew,
+    Replace,
+}
+
+/// Plans the form's input. Returns `None` if the node has nothing to sign for this file.
+async fn propose(visit: &Visit, action: &Action, purpose: Purpose, values: &mut Values) -> Result<Option<Proposal>> {
     let now = visit.clock.now;
     let rules = visit.rules;
 
-    let proposal = if action.id == ActionId::IssueLicense {
+    let proposal = if purpose == Purpose::Issue {
         let order = own::Order::parse(action, values)?;
         let installed = licenses::installed(visit).await?;
         blocking(move || order.propose(&installed, now, rules)).await?
-    } else if action.takes_licenses() {
+    } else {
         let Some(inputs) = upload::read(visit, values).await? else { return Ok(None) };
         let installed = licenses::installed(visit).await?;
-        let named = |id| (action.id == id).then(|| visit.param("name").to_owned());
-        let (renewed, replaced) = (named(ActionId::RenewLicense), named(ActionId::ReplaceLicense));
+        let renewed = (purpose == Purpose::Renew).then(|| visit.param("name").to_owned());
+        let replaced = (purpose == Purpose::Replace).then(|| visit.param("name").to_owned());
         let answers = values.clone();
         blocking(move || copies::Import { inputs, installed, now, rules, renewed, replaced }.propose(&answers)).await?
-    } else {
-        return Ok(None);
     };
 
     if proposal.changes.len() > MAX_CHANGES {
@@ -53,7 +62,7 @@ pub(super) async fn propose(visit: &Visit, action: &Action, values: &mut Values)
 }
 
 /// Returns the error for an input of the form Renew that has nothing to do with its license.
-pub(super) fn not_a_renewal(old: &License) -> Problem {
+fn not_a_renewal(old: &License) -> Problem {
     Problem::bad_input(format!("no license in the input can renew {}", name_and_id(old)))
         .hint("to add it as another license, use Install")
 }

@@ -21,7 +21,7 @@ use crate::view::{Block, Cell, Input, Notice, Prose, Section, Table, Tone, joine
 use crate::visit::Visit;
 
 #[derive(Default)]
-pub(in crate::forms) struct Proposal {
+pub(super) struct Proposal {
     pub(super) rows: Vec<Row>,
     /// The licenses to install, in order.
     pub(super) changes: Vec<Change>,
@@ -52,12 +52,12 @@ pub(super) struct Change {
 }
 
 impl Proposal {
-    pub(in crate::forms) fn changes_nothing(&self) -> bool {
+    pub(super) fn changes_nothing(&self) -> bool {
         self.changes.is_empty()
     }
 
     /// Identifies the changes. Returns `None` if there is nothing to confirm, or a question is still open.
-    pub(in crate::forms) fn fingerprint(&self) -> Option<String> {
+    pub(super) fn fingerprint(&self) -> Option<String> {
         if self.changes_nothing() || self.questions.iter().any(|question| question.chosen.is_none()) {
             return None;
         }
@@ -66,12 +66,12 @@ impl Proposal {
         Some(fingerprint(json!(changes).to_string().as_bytes()))
     }
 
-    pub(in crate::forms) fn inputs(&self) -> Vec<Input> {
+    pub(super) fn inputs(&self) -> Vec<Input> {
         self.questions.iter().map(Question::input).collect()
     }
 
     /// Signs the changes with keys that are good for nothing else, so that the API can judge them.
-    pub(in crate::forms) async fn planned(&self) -> Result<LicenseWarningsQuery> {
+    pub(super) async fn planned(&self) -> Result<LicenseWarningsQuery> {
         let changes = self.changes.clone();
         let query = blocking(move || {
             let mut keys = BTreeSet::new();
@@ -100,7 +100,7 @@ impl Proposal {
     }
 
     /// Returns the sections of the preview. The effects are only known once all questions are answered.
-    pub(in crate::forms) async fn sections(&self, visit: &Visit, action: &Action) -> Result<Vec<Section>> {
+    pub(super) async fn sections(&self, visit: &Visit, action: &Action) -> Result<Vec<Section>> {
         let rows = self.rows.iter().map(|row| row.cells(visit));
         let list = Section::new("The licenses")
             .block(Table::new(&["License", "Result", "Grants", "Expires"], rows).or("There are none."))

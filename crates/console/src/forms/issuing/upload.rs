@@ -22,7 +22,7 @@ pub(in crate::forms) const FILES: &str = "_files";
 const MAX_UPLOAD_BYTES: usize = 900 << 10;
 
 /// Leaves only the newest input in the form: files that were just chosen, or else pasted text, or else earlier files.
-pub(in crate::forms) fn keep_newest(values: &mut Values) {
+pub(super) fn keep_newest(values: &mut Values) {
     let uploads = values.take(UPLOADS);
     if !uploads.is_empty() {
         values.set(FILES, uploads);

@@ -1,0 +1,100 @@
+//! What some forms do beyond sending their fields. A [`Draft`](super::Draft) asks its action's flow at each step.
+
+use quartermaster_presentation::health::kinds::OLD_AGENTS;
+use serde_json::Value;
+
+use super::issuing::Purpose;
+use super::{Values, password, preview, token};
+use crate::api::{Call, Result};
+use crate::view::{Block, Input, Notice, Tone, sentence};
+use crate::visit::Visit;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flow {
+    Plain,
+    /// Installs licenses. Its steps share state, so they are in [`LicenseForm`](super::issuing::LicenseForm).
+    License(Purpose),
+    /// Creates a token, which is restricted unless the user enters their password.
+    Token,
+    /// Creates a user, who gets a one-time password if none is entered.
+    NewUser,
+    /// Sets another user's password as for a new user, or the user's own, which requires the old one.
+    Password,
+    /// Changes a gate, which old agents would ignore.
+    Gate,
+    /// Binds a seat type to the source and feature that the link to the form names.
+    Binding,
+    /// Changes the cluster's settings, which can delete data.
+    Settings,
+}
+
+impl Flow {
+    /// Fills in the values that do not come from the subject.
+    pub(super) fn prefill(self, visit: &Visit, values: &mut Values) {
+        match self {
+            Flow::Token => token::prefill(visit, values),
+            Flow::Binding => {
+                for name in ["source", "feature"] {
+                    values.set(name, visit.param(name));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the notice at the top of the form.
+    pub(super) fn notice(self, visit: &Visit) -> Option<Notice> {
+        match self {
+            Flow::Token => token::notice(visit),
+            Flow::Gate => {
+                let old_agents = visit.attention.iter().flatten().find(|item| OLD_AGENTS.includes(item))?;
+                Some(Notice::new(Tone::Warning, sentence(&old_agents.text)))
+            }
+            _ => None,
+        }
+    }
+
+    /// Adds the flow's own inputs to those of the action's fields.
+    pub(super) fn add_inputs(self, visit: &Visit, values: &Values, inputs: &mut Vec<Input>) {
+        match self {
+            Flow::Token => inputs.extend(token::inputs(visit, values)),
+            Flow::Password if password::is_own(visit) => inputs.insert(0, password::old_input()),
+            _ => {}
+        }
+    }
+
+    /// Generates a password if the form needs one and has none. Returns it, so that it can be shown once.
+    pub(super) fn generate_password(self, visit: &Visit, values: &mut Values) -> Option<String> {
+        match self {
+            Flow::Password if password::is_own(visit) => None,
+            Flow::Password | Flow::NewUser => password::generate(visit, values),
+            _ => None,
+        }
+    }
+
+    /// Adds to a request what the action's fields do not supply.
+    pub(super) fn complete(self, visit: &Visit, values: &Values, call: Call) -> Call {
+        match self {
+            Flow::Token => Call { body: token::body(visit, values, &call.body), ..call },
+            Flow::License(_) => Call { url: call.url.with("shows_replaced", true), ..call },
+            _ => call,
+        }
+    }
+
+    /// Returns the warnings for the preview that a dry run cannot give. `current` has the subject's values.
+    pub(super) fn warnings(self, visit: &Visit, current: &Value, call: &Call) -> Vec<Block> {
+        match self {
+            Flow::Settings => preview::settings_warnings(visit, current, call),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Checks the user's own password, if the request requires it.
+    pub(super) async fn authorize(self, visit: &Visit, values: &Values) -> Result<()> {
+        match self {
+            Flow::Token => token::authorize(visit, values).await,
+            Flow::Password if password::is_own(visit) => password::check_old(visit, values).await,
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Passwords in forms: one-time passwords for other users, and checks of the user's own.
+
+use quartermaster_api::auth::AuthError;
+use quartermaster_api::auth::password::ONE_TIME;
+use quartermaster_api::error::ApiError;
+use quartermaster_api::login::check_password;
+
+use super::Values;
+use super::draft::KEY;
+use super::field::REPEATED;
+use crate::api::{Problem, Result};
+use crate::view::{Control, Input};
+use crate::visit::Visit;
+
+/// The field for the new password.
+pub(super) const NEW: &str = "password";
+/// The old password, when users set their own.
+const OLD: &str = "_old_password";
+
+/// Returns true if the form's subject is the user who is signed in.
+pub(super) fn is_own(visit: &Visit) -> bool {
+    visit.param("name") == visit.identity.username
+}
+
+/// Generates a password if none was entered. Submitting the form twice yields the same one.
+pub(super) fn generate(visit: &Visit, values: &mut Values) -> Option<String> {
+    if !values.get(NEW).is_empty() || values.get(KEY).is_empty() {
+        return None;
+    }
+
+    // `seal` hashes its arguments with the session's secret. The prefix makes the sign-in form ask for a new password.
+    let password = format!("{ONE_TIME}{}", visit.seal(&[ONE_TIME, values.get(KEY)]));
+    values.set(NEW, &password);
+    values.set(REPEATED, &password);
+    Some(password)
+}
+
+pub(super) fn old_input() -> Input {
+    let old = Input::new(OLD, "Old password", Control::Line("password"));
+    Input { autocomplete: "current-password", is_required: true, ..old }
+}
+
+pub(super) async fn check_old(visit: &Visit, values: &Values) -> Result<()> {
+    check_own(visit, values.get(OLD), "the old password is incorrect").await
+}
+
+/// Checks the user's own password, so that an unattended browser is not enough to take over the account. A wrong
+/// password counts as a failed login.
+pub(super) async fn check_own(visit: &Visit, typed: &str, if_wrong: &str) -> Result<()> {
+    let api = &visit.api;
+    match check_password(&api.cx, &api.head, visit.identity.username.clone(), typed.to_owned()).await {
+        Ok(_) => Ok(()),
+        Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input(if_wrong)),
+        Err(error) => Err(Problem::of(&api.head, error)),
+    }
+}
