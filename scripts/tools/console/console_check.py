@@ -166,6 +166,37 @@ class Day:
         self.browser.press("Raise quota", row="Pool batch")
         self.browser.sees("Edit pool: batch", "450 GB unallocated")
 
+    def read_previews(self) -> None:
+        """finds the button of each preview without scrolling, and the replay's labels on a phone"""
+        volume = self.estate.api().get("licenses?search=volume")["items"][0]["id"]
+        key = self.estate.api().get("keys")["items"][0]["id"]
+        previews: dict[str, dict[str, str]] = {
+            f"remove-license?name={volume}": {},
+            f"revoke-license?name={volume}": {},
+            f"accept-expiry?name={volume}": {},
+            f"distrust-key?name={key}": {},
+            "activate-group?name=Free": {},
+            "delete-pool?name=batch": {},
+            "delete-user?name=reviewer-1": {},
+            "edit-settings": {"Time zone": "Asia/Tokyo"},
+            "edit-pool?name=batch": {"Quota": "70GB"},
+        }
+        for form, typed in previews.items():
+            self.open(f"do/{form}")
+            if typed:
+                self.browser.fill(typed)
+                self.browser.press("Preview")
+            self.browser.sees("Nothing is saved until you confirm")
+            self.browser.sees_without_scrolling("//main//button")
+        self.inspect("raise-quota")
+
+        self.browser.look(PHONE, "light")
+        for label in ("Was", "Would be"):
+            cell = self.browser.find(f'//td[@data-label="{label}"]')
+            shown = self.browser.driver.execute_script("return getComputedStyle(arguments[0], '::before').content", cell)
+            assert label in shown, shown
+        self.browser.look(WIDE, "light")
+
     def install(self) -> None:
         """installs a license from a file that Notepad has saved"""
         file = self.estate.sign({"label": "Acme renewal", "quota": "300GB"})
@@ -194,6 +225,7 @@ class Day:
         self.sign_in()
         self.browser.sees("200 GB", "140 GB", "Would be")
         self.inspect("edit-pool")
+        self.browser.sees_without_scrolling("//main//button")
         self.send({}, "Save")
         self.browser.sees("of 140 GB")
         self.browser.find('//summary[contains(., "Look back")]').click()
@@ -227,6 +259,7 @@ class Day:
         self.browser.press("Preview")
         self.browser.sees("800 GB", "700 GB")
         self.inspect("renew")
+        self.browser.sees_without_scrolling("//main//button")
         self.send({}, "Renew license")
 
     def edit_at_once(self) -> None:
@@ -457,8 +490,8 @@ class Day:
         assert self.estate.api().raw("GET", "/api/v1/whoami", None, {"Authorization": f"Bearer {cookie['value']}"})[0] == 401
 
 
-STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
-STEPS += [Day.read_the_manual, Day.use_a_phone, Day.print_statement, Day.use_menus]
+STEPS = [Day.begin, Day.look_around, Day.install, Day.read_previews, Day.edit_pool, Day.watch, Day.release, Day.unlock]
+STEPS += [Day.download, Day.read_the_manual, Day.use_a_phone, Day.print_statement, Day.use_menus]
 STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.create_tokens]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 

@@ -68,6 +68,16 @@ class Gallery:
         self.browser.sees_without_scrolling("//figure", '//section[.//h2[contains(., "Needs attention")]]')
         self.browser.screenshot(self.output / "console.png", first_screen=True)
 
+    def previews(self, address: str, renewal: Path) -> None:
+        """Inspects the previews to which the demo's Today screen leads."""
+        for button, typed in (("Raise quota", {"Quota": "600GB"}), ("Renew", {"License file": str(renewal)})):
+            self.browser.driver.get(f"{address}/ui/")
+            self.browser.press(button)
+            self.browser.fill(typed)
+            self.browser.press("Preview")
+            self.inspect(f"demo-preview-{button.lower().replace(' ', '-')}")
+            self.browser.sees_without_scrolling("//main//button")
+
     def menus(self, address: str) -> None:
         buttons = {"navigation": '//*[@id="menu"]', "attention": '//*[@id="attention"]//summary', "more": '//summary[.="More"]'}
         for name, button in buttons.items():
@@ -94,6 +104,7 @@ def create(output: Path) -> None:
                 demo = sample.up(say)
                 gallery.tour("demo", demo["nodes"][0]["api"], demo["admin"]["password"])
                 gallery.readme_picture(demo["nodes"][0]["api"])
+                gallery.previews(demo["nodes"][0]["api"], sample.renewal)
                 gallery.menus(demo["nodes"][0]["api"])
             finally:
                 local.stop_all(sample.builder.nodes)

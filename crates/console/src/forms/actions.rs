@@ -254,7 +254,7 @@ const POOLS: &[Action] = &[
     Action {
         subject: Subject::Pool,
         fields: &[QUOTA, SLAVES, OWNER, DESCRIPTION],
-        effect: "You will see a preview before saving. A new quota also applies to today's usage so far.",
+        effect: "A new quota also applies to today's usage so far.",
         confirm: Confirm::Preview,
         replays: true,
         then: NextStep::Page("pool"),

@@ -25,7 +25,7 @@ use super::{Values, edits, preview, requested_action, slaves};
 use crate::api::{self, Call, Precondition, Problem, Result, header};
 use crate::export::attachment;
 use crate::url::Url;
-use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable};
+use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, Width, readable};
 use crate::visit::Visit;
 
 /// The idempotency key, so that a form that is submitted twice is applied once.
@@ -48,6 +48,13 @@ pub(super) struct Draft<'a> {
     unknown_names: Option<String>,
     /// The further state of a form that installs licenses.
     license: Option<LicenseForm<'a>>,
+}
+
+/// What a form would do with its current input.
+struct Preview {
+    sections: Vec<Section>,
+    /// True if the input would have no effect, so that the user probably wants to change it.
+    changes_nothing: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -249,12 +256,22 @@ impl<'a> Draft<'a> {
         let action = self.action;
         let label = &self.current.label;
         let title = if label.is_empty() { action.title.to_owned() } else { format!("{}: {label}", action.title) };
-        Page::form(self.screen, &title)
-            .lead(format!("{} {}", self.current.details, action.effect).trim())
-            .notice(action.flow.notice(self.visit))
+        Page::form(self.screen, &title).lead(&self.description()).notice(action.flow.notice(self.visit))
     }
 
-    /// Renders the form below its preview or error.
+    fn description(&self) -> String {
+        format!("{} {}", self.current.details, self.action.effect).trim().to_owned()
+    }
+
+    /// Returns the line below the title of a preview.
+    fn preview_lead(&self) -> String {
+        match &self.license {
+            Some(license) => license.preview_lead(),
+            None => format!("Nothing is saved until you confirm this preview. {}", self.description()),
+        }
+    }
+
+    /// Renders the form with its preview or error.
     pub(super) async fn page(mut self, problem: Option<Problem>) -> Page {
         let mut page = self.page_heading();
         let mut preview = match problem.or_else(|| self.read_only()) {
@@ -268,7 +285,11 @@ impl<'a> Draft<'a> {
             self.values.set(KEY, "");
         }
 
-        if preview.as_ref().is_err_and(|problem| matches!(problem.refusal(), Some(Refusal::ChangedMeanwhile { .. }))) {
+        let has_conflict =
+            preview.as_ref().is_err_and(|problem| matches!(problem.refusal(), Some(Refusal::ChangedMeanwhile { .. })));
+        if has_conflict {
+            // The notice of the conflict already says why the preview is new.
+            self.values.take(PREVIEWED);
             match self.merge_concurrent_edit().await {
                 Ok((notice, their_changes)) => {
                     page = page.notice(notice).section(their_changes);
@@ -279,19 +300,28 @@ impl<'a> Draft<'a> {
             page.status = StatusCode::PRECONDITION_FAILED;
         }
 
-        let has_preview = preview.as_ref().is_ok_and(|sections| !sections.is_empty());
-        let license = self.license.as_ref().filter(|license| has_preview && !license.changes_nothing());
-        let collapses_input = license.is_some();
-        if let Some(license) = license {
-            page = page.lead(&license.preview_lead());
-        }
-
+        // The input stays open whenever the user is likely to change it.
+        let mut is_settled = false;
         let page = match preview {
-            Ok(sections) => sections.into_iter().fold(page, Page::section),
+            Ok(Some(preview)) => {
+                is_settled = !has_conflict && !preview.changes_nothing;
+                preview.sections.into_iter().fold(page.lead(&self.preview_lead()), Page::section)
+            }
+            Ok(None) => page,
             Err(problem) if self.was_submitted() => page.problem(problem),
             Err(problem) => page.notice(Notice::from(problem)),
         };
-        page.section(Section::new("").block(self.form(collapses_input).await))
+
+        // Warnings can make a preview of any length, so the form that confirms it goes beside it.
+        let is_beside = is_settled && page.has_sections() && !self.is_preview_next();
+        let width = if is_beside { Width::Beside } else { Width::Full };
+        // A form that is confirmed by name shows its preview before the user has seen the fields.
+        let collapses_input = is_settled && self.action.confirm != Confirm::Name;
+        page.section(Section::new("").width(width).block(self.form(collapses_input).await))
+    }
+
+    fn is_preview_next(&self) -> bool {
+        self.action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty()
     }
 
     /// Merges in what another user has changed since the form was opened, and describes that change.
@@ -329,50 +359,73 @@ impl<'a> Draft<'a> {
         self.visit.api.head.method == Method::POST
     }
 
-    /// Returns the sections of the preview, if one is due, and remembers which request they describe.
-    async fn preview(&mut self) -> Result<Vec<Section>> {
-        // An action that is confirmed by name shows its preview at once. Others wait until there is input to preview.
-        let is_filled = self.was_submitted() || self.action.fields.is_empty();
-        let is_due = self.action.confirm == Confirm::Name || (self.needs_preview() && is_filled);
+    /// Returns the preview, if one is due, and remembers which request it describes.
+    async fn preview(&mut self) -> Result<Option<Preview>> {
+        let is_due = match self.action.confirm {
+            // The preview is shown at once, unless a required field is still empty.
+            Confirm::Name => self.was_submitted() || self.call().is_ok(),
+            Confirm::No | Confirm::Preview => {
+                self.needs_preview() && (self.was_submitted() || self.action.fields.is_empty())
+            }
+        };
         if !is_due {
-            return Ok(Vec::new());
+            return Ok(None);
         }
 
         // If the dry run fails, an earlier preview must no longer count.
         let was_previewed = !self.values.take(PREVIEWED).is_empty();
+        let mut preview = self.dry_run().await?;
+
+        // The user has pressed the button that saves, and could take this page for its result.
+        if was_previewed {
+            let notice = Notice::new(Tone::Warning, "This is a new preview.")
+                .more("Your input or the cluster has changed since the last one, so review it again.");
+            preview.sections.insert(0, Section::new("").block(Block::Notice(notice)));
+        }
+        Ok(Some(preview))
+    }
+
+    async fn dry_run(&mut self) -> Result<Preview> {
         if let Some(license) = &mut self.license
-            && let Some(sections) = license.preview_proposal(&mut self.values, was_previewed).await?
+            && let Some(sections) = license.preview_proposal(&mut self.values).await?
         {
-            return Ok(sections);
+            return Ok(Preview { sections, changes_nothing: license.changes_nothing() });
         }
 
         let call = self.call()?;
         let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
         let response = self.visit.api.write(&Call { url, ..call.clone() }).await?;
-        let mut sections = match &mut self.license {
-            Some(license) => license.preview_file(&self.values, &response).await?,
-            None => preview::sections(self.visit, self.action, &response).await,
+
+        let preview = if let Some(license) = &mut self.license {
+            Preview { sections: license.preview_file(&self.values, &response).await?, changes_nothing: false }
+        } else {
+            let edits = self.own_changes(&call);
+            let changes_nothing = matches!(edits.first(), Some(Block::Empty(_)));
+            let sections = preview::sections(self.visit, self.action, &self.values, edits, &response).await;
+            Preview { sections, changes_nothing }
         };
-        if self.needs_preview() && self.action.fields.iter().any(|field| field.kind != Kind::Document) {
-            sections.insert(0, self.own_changes(&call));
-        }
         self.values.set(PREVIEWED, fingerprint(&call.body));
-        Ok(sections)
+        Ok(preview)
     }
 
-    /// Shows how the input differs from the form's initial values.
-    fn own_changes(&self, call: &Call) -> Section {
+    /// Shows how the input differs from the form's initial values, followed by the warnings about it.
+    fn own_changes(&self, call: &Call) -> Vec<Block> {
+        if !self.needs_preview() || self.action.fields.is_empty() {
+            return Vec::new();
+        }
+
         let texts =
             |field: &'static Field| (field, [self.values.get(&field.initial_name()), self.values.get(field.name)]);
-        let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have not changed anything.");
-        let unknown = self.unknown_names.clone().map(|text| {
-            Block::Notice(
-                Notice::new(Tone::Warning, text).more("Check the spelling, or continue if you expect them later."),
-            )
-        });
+        let mut blocks =
+            vec![edits::differences(self.action.fields.iter().map(texts)).or("You have not changed anything.")];
 
-        let warnings = self.action.flow.warnings(self.visit, &self.current.values, call);
-        Section::new("Your changes").block(changes).blocks(unknown).blocks(warnings)
+        if let Some(text) = &self.unknown_names {
+            let notice =
+                Notice::new(Tone::Warning, text).more("Check the spelling, or continue if you expect them later.");
+            blocks.push(Block::Notice(notice));
+        }
+        blocks.extend(self.action.flow.warnings(self.visit, &self.current.values, call));
+        blocks
     }
 
     /// Returns the inputs of the action's fields.
@@ -406,7 +459,6 @@ impl<'a> Draft<'a> {
     async fn form(mut self, collapses_input: bool) -> Form {
         let action = self.action;
 
-        // Below the preview of a license, an empty file input would suggest that the file must be chosen again.
         let mut fields = self.fields().await;
         let collapsed = if collapses_input { std::mem::take(&mut fields) } else { Vec::new() };
         let inputs = self.inputs(fields);
@@ -418,7 +470,6 @@ impl<'a> Draft<'a> {
         let state = [KEY, ETAG, PREVIEWED].into_iter().chain(files).map(str::to_owned);
         let hidden = action.fields.iter().map(Field::initial_name).chain(state);
 
-        let is_preview_next = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
         Form {
             hidden: self.values.only(hidden).into_pairs(),
             collapsed,
@@ -427,7 +478,11 @@ impl<'a> Draft<'a> {
             is_disabled: self.read_only().is_some() && !self.was_submitted(),
             // A form that is itself in the navigation has no screen to return to.
             cancel: Some(self.return_url()).filter(|url| url.path != self.visit.here().path),
-            ..Form::post(&self.visit.here(), inputs, if is_preview_next { "Preview" } else { action.submit_label() })
+            ..Form::post(
+                &self.visit.here(),
+                inputs,
+                if self.is_preview_next() { "Preview" } else { action.submit_label() },
+            )
         }
     }
 }

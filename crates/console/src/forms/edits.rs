@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use quartermaster_types::api::{JournalPage, JournalRecord};
+use quartermaster_types::quantity;
 
 use super::field::{Field, Kind};
 use super::{Values, slaves};
@@ -62,19 +63,18 @@ pub(super) fn abbreviated_list(names: &[impl AsRef<str>]) -> String {
 pub(super) fn differences<'a>(fields: impl Iterator<Item = (&'a Field, [&'a str; 2])>) -> Table {
     let mut rows = Vec::new();
     for (field, [before, after]) in fields {
-        let mut add_row =
-            |verb, details: String| rows.push(vec![Cell::text(field.label), Cell::text(verb), Cell::text(details)]);
+        let mut add_row = |change: String| rows.push(vec![Cell::text(field.label), Cell::text(change)]);
         if field.is_list() {
             let lists = [("added", only_in(field, after, before)), ("removed", only_in(field, before, after))];
             for (verb, lines) in lists.into_iter().filter(|(_, lines)| !lines.is_empty()) {
                 let names: Vec<&str> = lines.into_iter().map(label_of).collect();
-                add_row(verb, abbreviated_list(&names));
+                add_row(format!("{verb} {}", abbreviated_list(&names)));
             }
         } else if before.trim() != after.trim() {
-            add_row("changed", format!("from {} to {}", describe(field, before), describe(field, after)));
+            add_row(format!("from {} to {}", describe(field, before), describe(field, after)));
         }
     }
-    Table::new(&["Field", "How", "What"], rows)
+    Table::new(&["Field", "Difference"], rows)
 }
 
 /// Returns the label of a line of the form `label / GUID`, or else the whole line.
@@ -83,13 +83,20 @@ fn label_of(line: &str) -> &str {
 }
 
 /// Returns a field's text as it reads in a sentence.
-fn describe<'a>(field: &Field, text: &'a str) -> &'a str {
-    match (field.kind, text.trim()) {
+fn describe(field: &Field, text: &str) -> String {
+    if field.is_size()
+        && let Ok(bytes) = quantity::bytes(text)
+    {
+        return quantity::exact(bytes);
+    }
+
+    let text = match (field.kind, text.trim()) {
         (Kind::Flag, "") => "no",
         (Kind::Flag, _) => "yes",
         (_, "") => "nothing",
         (_, text) => text,
-    }
+    };
+    text.to_owned()
 }
 
 /// Applies the user's change of a field to its `current` text, which somebody else may have changed too.

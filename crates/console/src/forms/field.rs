@@ -116,8 +116,6 @@ impl Field {
     pub(super) fn parse(&self, values: &Values) -> Result<Value> {
         let typed = values.get(self.name);
         let text = typed.trim();
-        // A pool's quota is a text field, because it can also be MAX.
-        let is_size = self.kind == Kind::Bytes || self.name == "quota";
 
         let parsed = match self.kind {
             // Empty and unacceptable input is handled first.
@@ -132,7 +130,7 @@ impl Field {
             }
             Kind::PoolSlaves if text.is_empty() => Err("choose at least one".to_owned()),
             _ if text.is_empty() && self.is_required() => Err("this field is required".to_owned()),
-            _ if is_size && quantity::missing_unit_warning(text).is_some() => {
+            _ if self.is_size() && quantity::missing_unit_warning(text).is_some() => {
                 Err(format!("the unit is missing; write {0}B, {0}MB or {0}GB", truncate(text)))
             }
             Kind::Password if typed != values.get(REPEATED) => Err("the passwords do not match".to_owned()),
@@ -170,6 +168,11 @@ impl Field {
             Kind::Flag => Ok((text == "true").into()),
         };
         parsed.map_err(|reason| Problem::bad_input(format!("{}: {reason}", self.label)))
+    }
+
+    /// Returns true if it takes a size. A pool's quota is a text field, because it can also be MAX.
+    pub(super) fn is_size(&self) -> bool {
+        self.kind == Kind::Bytes || self.name == "quota"
     }
 
     const fn is_required(&self) -> bool {

@@ -6,6 +6,7 @@ mod acceptance;
 mod action;
 mod action_id;
 mod actions;
+mod changes;
 mod draft;
 mod edits;
 mod field;

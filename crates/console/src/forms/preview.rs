@@ -9,11 +9,11 @@ use quartermaster_presentation::fields::name;
 use quartermaster_types::api::{
     self as api, Change, DryRunChanges, DryRunReplay, ExpiringLicense, Pool, QuotaState, Replay, User, UserGroup,
 };
-use quartermaster_types::quantity::counted;
+use quartermaster_types::quantity::{self, counted};
 use serde_json::Value;
 
-use super::acceptance;
 use super::action::Action;
+use super::{Values, acceptance, changes};
 use crate::api::{Call, body};
 use crate::screens::licenses;
 use crate::url::Url;
@@ -26,18 +26,50 @@ const REPLAY: &str = "30d";
 const MAX_SEARCHED_POOLS: usize = 10_000;
 /// Maximum number of unaffected pools that a preview names.
 const MAX_NAMED_POOLS: usize = 5;
-pub(super) const NO_CHANGES: &str = "No quotas, seats, features or states would change.";
 
-/// Returns the sections that describe the response to a dry run.
-pub(super) async fn sections(visit: &Visit, action: &Action, response: &Response) -> Vec<Section> {
-    // One JSON object may contain a license, a list of changes and a replay. Each part that is present is shown.
-    let license = body(response).ok().map(|license| license_section(visit, &license));
-    let expiring = body::<api::Page<ExpiringLicense>>(response).map(|page| page.items).unwrap_or_default();
-
+/// Returns the sections that describe the response to a dry run. `edits` shows what the user has changed in the form.
+pub(super) async fn sections(
+    visit: &Visit,
+    action: &Action,
+    values: &Values,
+    edits: Vec<Block>,
+    response: &Response,
+) -> Vec<Section> {
+    // Warnings come first, so that they are seen before the button.
     let mut sections = Vec::from_iter(consequences(&crate::api::warnings(response)));
-    sections.extend(license);
-    sections.extend(expiring.iter().map(|license| acceptance::section(visit, license)));
-    sections.extend(effects(visit, action, response).await);
+    sections.extend(access_warnings(action, visit, response).await);
+
+    // One JSON object may contain a license, a list of changes and a replay. Each part that is present is shown.
+    if let Ok(license) = body(response) {
+        sections.push(license_section(visit, &license));
+    }
+    if let Ok(api::Page::<ExpiringLicense> { items, .. }) = body(response) {
+        sections.extend(items.iter().map(|license| acceptance::section(visit, license)));
+    }
+
+    let mut blocks = edits;
+    if let Ok(mut dry_run) = body::<DryRunChanges>(response) {
+        dry_run.changes.retain(|change| !is_entered(visit, action, values, change));
+        let summary = if blocks.is_empty() { "Details" } else { "What else changes" };
+        blocks.extend(changes::blocks(visit, &dry_run, summary));
+    }
+    if blocks.is_empty() && action.replays {
+        blocks.push(Block::Empty(changes::NONE));
+    }
+    if !blocks.is_empty() {
+        sections.push(Section::new("What changes").blocks(blocks));
+    }
+
+    if let Ok(DryRunReplay { replay }) = body(response) {
+        // The notes sum up the days, so the table only has to be seen if one of them would still be over its quota.
+        let days = match days_table(&replay) {
+            Block::Table(table) if !replay.days.iter().any(|day| day.over) => {
+                Block::Collapsed("Days that would no longer be over quota".to_owned(), table)
+            }
+            days => days,
+        };
+        sections.push(replay_section(visit, &replay, days).blocks(unaffected_pools(visit, &replay).await));
+    }
     sections
 }
 
@@ -51,22 +83,6 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
     let url = url.with("dry_run", true).with("changes", true).with("replay", replay);
     // A renewal is replayed without the license that it follows. An empty value omits a parameter.
     url.with("instead_of", if action.renews() { visit.param("name") } else { "" })
-}
-
-/// Returns the sections for the changes, the replay and the effects on access in the response to a dry run.
-async fn effects(visit: &Visit, action: &Action, response: &Response) -> Vec<Section> {
-    let changes = match body::<DryRunChanges>(response) {
-        Ok(dry_run) if action.replays || !dry_run.changes.is_empty() => Some(changes_section(visit, &dry_run)),
-        _ => None,
-    };
-    let replay = match body(response) {
-        Ok(DryRunReplay { replay }) => {
-            Some(replay_section(visit, &replay).blocks(unaffected_pools(visit, &replay).await))
-        }
-        Err(_) => None,
-    };
-    let access = access_warnings(action, visit, response).await;
-    [changes, replay, access].into_iter().flatten().collect()
 }
 
 pub(super) fn consequences(warnings: &[String]) -> Option<Section> {
@@ -128,45 +144,16 @@ pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> 
     warnings.into_iter().map(|text| Block::Notice(Notice::new(Tone::Warning, text))).collect()
 }
 
-fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
-    let table = changes_table(visit, response.changes.iter());
-    Section::new("What changes").block(table.or(NO_CHANGES)).blocks(more_changes(response))
-}
-
-/// Counts the changes that a response leaves out.
-pub(super) fn more_changes(response: &DryRunChanges) -> Option<Block> {
-    (response.more_changes > 0).then(|| Block::text(format!("And {} more.", response.more_changes)))
-}
-
-pub(super) fn changes_table<'a>(visit: &Visit, changes: impl Iterator<Item = &'a Change>) -> Table {
-    // The form already shows which slaves are added and removed.
-    let shown = changes.filter(|change| !change.before.is_array() && !change.after.is_array());
-    // A first license enables so many features that a row for each would bury its amounts.
-    let (gained, shown): (Vec<_>, Vec<_>) =
-        shown.partition(|change| change.kind == "feature" && change.after == true && change.from.is_none());
-    let features = (!gained.is_empty()).then(|| {
-        let names = Cell::names(gained.iter().map(|change| &change.name)).note("Features");
-        vec![names, Cell::text("Enabled"), Cell::text("no"), Cell::text("yes")]
-    });
-
-    let rows = shown.into_iter().map(|change| {
-        let value = |value| Cell::field(&visit.clock, &change.field, value);
-        let name = change.display_name.as_ref().unwrap_or(&change.name);
-        let object =
-            Cell::text(if change.kind == "limit" { words(name) } else { name.clone() }).note(words(&change.kind));
-        let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
-        vec![
-            object,
-            Cell::text(words(&change.field)).note(from.unwrap_or_default()),
-            value(&change.before),
-            value(&change.after),
-        ]
-    });
-    Table::new(&["Object", "Property", "Before", "After"], rows.chain(features))
+/// Returns true if a change only repeats the quota that the user has entered.
+fn is_entered(visit: &Visit, action: &Action, values: &Values, change: &Change) -> bool {
+    let is = |name: &str, value: &Value| quantity::bytes(values.get(name)).is_ok_and(|bytes| *value == bytes);
+    let mut sizes = action.fields.iter().filter(|field| field.is_size());
+    change.name == visit.param("name")
+        && sizes.any(|field| is(&field.initial_name(), &change.before) && is(field.name, &change.after))
 }
 
 /// Compares what happened on recent days with what would have happened after the change.
-pub(super) fn replay_section(visit: &Visit, replay: &Replay) -> Section {
+pub(super) fn days_table(replay: &Replay) -> Block {
     let over =
         |is_over| if is_over { Cell::badge(Tone::Bad, "over quota") } else { Cell::badge(Tone::Good, "within quota") };
     let rows = replay.days.iter().map(|day| {
@@ -178,13 +165,15 @@ pub(super) fn replay_section(visit: &Visit, replay: &Replay) -> Section {
             over(day.over),
         ]
     });
+    Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows)
+        .or("No pool or stack that this change affects would have exceeded its quota.")
+}
 
+/// Shows the replayed `days`, followed by the refused seats and the notes.
+pub(super) fn replay_section(visit: &Visit, replay: &Replay, days: Block) -> Section {
     let seats = &replay.seats;
     Section::new(&format!("If this had been in effect since {}", replay.from))
-        .block(
-            Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows)
-                .or("No pool or stack that this change affects would have exceeded its quota."),
-        )
+        .block(days)
         .blocks((!seats.is_empty()).then(|| Block::Table(Table::of_objects(&visit.clock, seats))))
         .blocks(replay.notes.iter().map(|note| Block::text(sentence(&visit.clock.localize(note)))))
 }

@@ -2,6 +2,7 @@
 
 use askama::Template;
 
+use super::Prose;
 use super::cell::{readable, words};
 use crate::url::Url;
 

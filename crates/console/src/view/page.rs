@@ -54,6 +54,8 @@ pub(crate) enum Width {
     /// What a wide section leaves.
     Narrow,
     Wide,
+    /// A column beside all other sections, for a form that confirms them.
+    Beside,
 }
 
 pub(crate) enum Block {
@@ -200,6 +202,10 @@ impl Page {
     pub(crate) fn section(mut self, section: impl Into<Option<Section>>) -> Page {
         self.sections.extend(section.into());
         self
+    }
+
+    pub(crate) const fn has_sections(&self) -> bool {
+        !self.sections.is_empty()
     }
 
     /// Converts the times in all notices to the cluster's zone. This is a separate step, because the code that turns an

@@ -1,10 +1,16 @@
-//! What the preview of a license collapses, and what it never does.
+//! What a preview collapses, and what it never does.
 
 use serde_json::{Value, json};
 
-use super::{Answer, Desk, signed};
+use super::{Answer, Desk, Pairs, signed};
+
+const NOT_SAVED: &str = "Nothing is saved until you confirm this preview.";
 
 impl Desk {
+    async fn submit(&self, action: &str, typed: Pairs<'_>) -> Answer {
+        self.send(&self.get(&format!("/ui/do/{action}")).await, typed).await
+    }
+
     async fn preview(&self, action: &str, claims: Value) -> Answer {
         self.send(&self.get(&format!("/ui/do/{action}")).await, &[("text", &signed(claims))]).await
     }
@@ -84,4 +90,73 @@ async fn the_input_stays_open_if_there_is_nothing_to_install() {
     let form = desk.get("/ui/do/issue-license").await;
     desk.send(&form, &[("quota", "5GB")]).await.divides(&["nothing to install", "name=\"quota\""], &[]);
     desk.send(&form, &[("quota", "5")]).await.divides(&["unit is missing", "name=\"quota\""], &[]);
+}
+
+#[tokio::test]
+async fn a_preview_says_that_nothing_is_saved_and_collapses_its_input() {
+    let desk = Desk::new().await;
+    desk.api("PUT", "user-groups/g", json!({})).await;
+    let forms: [(&str, Pairs, &str); 5] = [
+        ("edit-pool?name=web", &[("slaves", "web-1\nweb-2\nweb-3")], "No reports have been received from web-3"),
+        ("edit-settings", &[("retention_days", "4")], "deleted permanently"),
+        ("edit-user-group?name=g", &[("members", "admin")], "added admin"),
+        ("cancel-waiting?name=review", &[("user", "admin")], "to admin"),
+        ("reserve-seats?name=review", &[("for", "user:amdin"), ("seats", "1")], "There is no user amdin."),
+    ];
+    for (action, typed, shown) in forms {
+        assert!(!desk.get(&format!("/ui/do/{action}")).await.text.contains(NOT_SAVED), "{action}");
+        let input = format!("name=\"{}\"", typed[0].0);
+        desk.submit(action, typed).await.divides(&[NOT_SAVED, shown, "class=\"beside\""], &[&input]);
+    }
+}
+
+#[tokio::test]
+async fn a_new_quota_is_shown_once() {
+    let desk = Desk::new().await;
+    let raised = desk.submit("edit-pool?name=web", &[("quota", "6GB")]).await;
+    raised.divides(&["from 1 GB to 6 GB", ">99 GB<", ">94 GB<", "on 0 days"], &["Would be"]);
+    assert!(!raised.text.contains(">6 GB<"), "{}", raised.text);
+
+    let lowered = desk.submit("edit-pool?name=web", &[("quota", "512MB")]).await;
+    lowered.divides(&["from 1 GB to 512 MB", "Would be", "Over quota"], &[]);
+    assert!(!lowered.text.contains(">512 MB<"), "{}", lowered.text);
+
+    // The form does not say how much MAX is.
+    let limited = desk.submit("edit-pool?name=auto_generated_pool_enterprise", &[("quota", "50GB")]).await;
+    limited.divides(&["from MAX to 50 GB", ">99 GB<"], &[]);
+}
+
+#[tokio::test]
+async fn a_form_that_is_confirmed_by_name_keeps_its_effect_and_its_fields() {
+    let desk = Desk::new().await;
+    let delete = desk.get("/ui/do/delete-pool?name=web").await;
+    delete.divides(&[NOT_SAVED, "move to the next pool", ">1 GB<", "name=\"_confirmed\"", "class=\"beside\""], &[]);
+    desk.get("/ui/do/release-seat?name=1").await.divides(&[NOT_SAVED, "name=\"even_borrowed\""], &[]);
+
+    let attach = desk.get("/ui/do/attach-identity?name=admin").await;
+    attach.divides(&["name=\"provider\""], &[]);
+    assert!(!attach.text.contains("this field is required"), "{}", attach.text);
+}
+
+#[tokio::test]
+async fn the_input_stays_open_after_an_error_a_conflict_or_no_change() {
+    let desk = Desk::new().await;
+    let edit = "edit-pool?name=web";
+    let input = "name=\"quota\"";
+    desk.submit(edit, &[]).await.divides(&["You have not changed anything", input], &[]);
+    desk.submit(edit, &[("quota", "1TB")]).await.divides(&["notice bad", input], &[]);
+
+    let preview = desk.submit(edit, &[("quota", "2GB")]).await;
+    desk.api("PATCH", "pools/web", json!({"description": "theirs"})).await;
+    let conflict = desk.send(&preview, &[]).await;
+    conflict.divides(&[NOT_SAVED, "changed this while you were editing", "from 1 GB to 2 GB", input], &[]);
+    assert!(!conflict.text.contains("This is a new preview"), "{}", conflict.text);
+}
+
+#[tokio::test]
+async fn saving_a_changed_input_says_that_the_preview_is_new() {
+    let desk = Desk::new().await;
+    let first = desk.submit("edit-pool?name=web", &[("quota", "2GB")]).await;
+    assert!(!first.text.contains("This is a new preview"), "{}", first.text);
+    desk.send(&first, &[("quota", "5GB")]).await.divides(&["This is a new preview", "from 1 GB to 5 GB"], &[]);
 }

@@ -15,7 +15,7 @@ use crate::forms::field::is_private_key;
 use crate::forms::flow::Flow;
 use crate::forms::{Values, acceptance, installation, preview};
 use crate::url::Url;
-use crate::view::{Block, Input, Notice, Section, Tone, readable};
+use crate::view::{Block, Input, Section, readable};
 use crate::visit::Visit;
 
 pub(in crate::forms) struct LicenseForm<'a> {
@@ -96,22 +96,13 @@ impl<'a> LicenseForm<'a> {
 
     /// Returns the preview of the licenses that the node would sign, and remembers which ones it describes. Returns `None`
     /// for a signed file.
-    pub(in crate::forms) async fn preview_proposal(
-        &mut self,
-        values: &mut Values,
-        was_previewed: bool,
-    ) -> Result<Option<Vec<Section>>> {
+    pub(in crate::forms) async fn preview_proposal(&mut self, values: &mut Values) -> Result<Option<Vec<Section>>> {
         if self.proposal.is_none() {
             self.propose(values).await?;
         }
         let Some(proposal) = &self.proposal else { return Ok(None) };
 
         let mut sections = Box::pin(proposal.sections(self.visit, self.action)).await?;
-        if was_previewed {
-            let notice = Notice::new(Tone::Warning, "This is a new preview.")
-                .more("Your input or the cluster has changed since the last one, so review it again.");
-            sections.insert(0, Section::new("").block(Block::Notice(notice)));
-        }
 
         // Each preview gets an idempotency key of its own.
         values.set(KEY, "");
