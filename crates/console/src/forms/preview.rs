@@ -178,7 +178,7 @@ pub(super) fn replay_section(visit: &Visit, replay: &Replay, days: Block) -> Sec
         .blocks(replay.notes.iter().map(|note| Block::text(sentence(&visit.clock.localize(note)))))
 }
 
-/// Warns about pools that exceeded their quota but are not affected by the change. The replay omits them, so the user
+/// Names the pools that exceeded their quota but are not affected by the change. The replay omits them, so the user
 /// might otherwise conclude that no pool would have been over.
 pub(super) async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
     let pools: api::Page<Pool> = visit.api.get(Url::api("pools").with("limit", MAX_SEARCHED_POOLS)).await.ok()?;
@@ -201,6 +201,7 @@ pub(super) async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<B
     if over.len() > MAX_NAMED_POOLS {
         names += &format!(", and {} more", over.len() - MAX_NAMED_POOLS);
     }
-    let notice = Notice::new(Tone::Warning, format!("Other pools would still have been over their quota: {names}."));
-    Some(Block::Notice(notice.more("This change does not affect them.")))
+    Some(Block::text(format!(
+        "Other pools would still have been over their quota: {names}. This change does not affect them."
+    )))
 }

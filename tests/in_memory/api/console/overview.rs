@@ -367,6 +367,7 @@ async fn a_preview_names_the_pools_that_stay_over_their_quota() {
     let form = desk.get("/ui/do/edit-pool?name=auto_generated_pool_enterprise").await;
     let preview = desk.send(&form, &[("quota", "50GB")]).await;
     preview.is(200, "Other pools would still have been over their quota: web on 1 day.");
+    assert!(!preview.text.split_once("<main").unwrap().1.contains("notice warning"), "{}", preview.text);
 
     let form = desk.get("/ui/do/edit-pool?name=web").await;
     let preview = desk.send(&form, &[("quota", "5GB")]).await;
