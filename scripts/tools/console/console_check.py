@@ -76,6 +76,10 @@ class Day:
         for page in [*SCREENS, "pool?name=batch", "slave?name=web-1", "seat-type?name=review", "user?name=admin"]:
             self.open(page)
             self.inspect(page.partition("?")[0] or "today")
+        self.open("")
+        headline = self.browser.find('//*[@class="tiles"]//*[@class="amount"]')
+        height = "arguments[0].firstChild.data = '704.2 GB of 2100 GB '; return arguments[0].offsetHeight"
+        assert self.browser.driver.execute_script(height, headline) < 40, "a long headline has one line"
         self.open("cluster")
         disk = self.browser.find('//td[@data-label="Disk"]').text
         assert re.search(r" of \d{1,4}(\.\d)? [MGTP]B", disk), disk

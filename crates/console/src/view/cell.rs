@@ -66,6 +66,8 @@ pub(crate) struct Cell {
     text: String,
     /// The exact value, shown on hover.
     exact: String,
+    /// The percentage that follows the text of a meter; may be empty.
+    share: String,
     /// A second line.
     note: Prose,
     url: Option<Url>,
@@ -206,7 +208,7 @@ impl Cell {
     /// Like [`Cell::gauge`], but appends the percentage to the text, unless `total` is 0 or it is 1,000% or more.
     fn meter(used: u64, total: u64, text: &str) -> Cell {
         match (u128::from(used) * 100).checked_div(total.into()) {
-            Some(percent @ ..1_000) => Cell::gauge(&format!("{text} · {percent}%"), used, total),
+            Some(percent @ ..1_000) => Cell { share: format!("{percent}%"), ..Cell::gauge(text, used, total) },
             _ => Cell::gauge(text, used, total),
         }
     }

@@ -167,7 +167,7 @@ async fn every_screen_has_a_read_only_historical_view() {
         page.is(200, if target.contains("/export/") { "" } else { "This is a historical view" });
         assert!(!page.text.contains("/ui/do/") && !page.text.contains("Delete pool"), "{target}");
     }
-    pages[&format!("/ui/pool?at={then}&name=web")].is(200, "3 GB of 1 GB · 300%");
+    pages[&format!("/ui/pool?at={then}&name=web")].is(200, "3 GB of 1 GB <span class=\"share\">300%");
     desk.ask("POST", &format!("/ui/do/delete-pool?name=web&at={then}"), OURS, "_confirmed=web")
         .await
         .is(400, "historical view");
