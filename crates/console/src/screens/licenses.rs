@@ -16,7 +16,7 @@ use crate::api::Result;
 use crate::forms::ActionId;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Page, Section, Table, Tone, grouped, joined, words};
+use crate::view::{Block, Cell, Page, Section, Table, Tone, grouped, joined, quota_text, words};
 use crate::visit::Visit;
 
 /// Maximum number of licenses or messages that are read, which is one page of the API.
@@ -225,7 +225,7 @@ fn state(license: &License) -> Cell {
 pub(crate) fn entitlements(visit: &Visit, license: &License) -> Cell {
     let has_limit = license.terms.iter().any(|term| matches!(term, Term::Level { limit: Some(_), .. }));
     let describe = |term: &Term| match term {
-        Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),
+        Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quota_text(*quota_bytes))),
         Term::Seats { count: 1, seats, .. } => Some(format!("1 seat of {seats}")),
         Term::Seats { count, seats, .. } => Some(format!("{} seats of {seats}", grouped(*count))),
         Term::Accounts { accounts, .. } => Some(quantity::of_accounts(*accounts)),

@@ -128,7 +128,7 @@ impl Cell {
 
     /// Shows a quota or a licensed volume without rounding.
     pub(crate) fn quota(bytes: u64) -> Cell {
-        Cell { text: quantity::exact(bytes), ..Cell::bytes(bytes) }
+        Cell { text: quota_text(bytes), ..Cell::bytes(bytes) }
     }
 
     /// Shows the change between two volumes.
@@ -292,6 +292,21 @@ pub(crate) fn joined(names: impl IntoIterator<Item = impl ToString>) -> String {
 /// Formats a number with commas between its thousands.
 pub(crate) fn grouped(number: u64) -> String {
     if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
+}
+
+/// Formats a quota in the largest unit, so that it can be compared with the other sizes on a page. If that is not exact,
+/// the exact size follows: `1.37 TB (1400 GB)`.
+pub(crate) fn quota_text(bytes: u64) -> String {
+    let exact = quantity::exact(bytes);
+    let human = quantity::human(bytes);
+    let unit = human.rsplit(' ').next().unwrap_or_default();
+    if exact.ends_with(&format!(" {unit}")) {
+        return exact;
+    }
+
+    let unit_bytes = u128::from(quantity::bytes(&format!("1 {unit}")).unwrap_or(1));
+    let hundredths = (u128::from(bytes) * 100 + unit_bytes / 2) / unit_bytes;
+    format!("{}.{:02} {unit} ({exact})", hundredths / 100, hundredths % 100)
 }
 
 /// Formats milliseconds as hours, with two decimals and commas between the thousands.

@@ -12,7 +12,7 @@ mod sorting;
 mod table;
 
 use askama::filters::HtmlSafe;
-pub(super) use cell::{Cell, Link, Tone, grouped, hours, joined, readable, sentence, words};
+pub(super) use cell::{Cell, Link, Tone, grouped, hours, joined, quota_text, readable, sentence, words};
 pub(super) use chart::{Bar, Chart, Unit};
 pub(super) use clock::Clock;
 pub(super) use form::{Choice, Control, Form, Input};

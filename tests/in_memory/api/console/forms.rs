@@ -89,7 +89,7 @@ async fn a_license_is_replaced_in_one_form() {
     desk.act(&format!("replace-license?name={id}"), &[("text", &text)]).await;
 
     assert_eq!(desk.read("licenses?search=Extra").await["items"], json!([]));
-    desk.get("/ui/licenses").await.is(200, "1400 GB a day");
+    desk.get("/ui/licenses").await.is(200, "1.37 TB (1400 GB) a day");
 }
 
 #[tokio::test]

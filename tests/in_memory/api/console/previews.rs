@@ -160,3 +160,16 @@ async fn saving_a_changed_input_says_that_the_preview_is_new() {
     assert!(!first.text.contains("This is a new preview"), "{}", first.text);
     desk.send(&first, &[("quota", "5GB")]).await.divides(&["This is a new preview", "from 1 GB to 5 GB"], &[]);
 }
+
+#[tokio::test]
+async fn quotas_are_shown_in_one_unit_but_entered_and_exported_exactly() {
+    let desk = Desk::new().await;
+    desk.install(json!({"quota": "36GB"})).await;
+    let preview = desk.preview("install-license", json!({"quota": "1400GB"})).await;
+    preview.divides(&[">1.37 TB (1400 GB) a day", ">136 GB<", ">1.5 TB<"], &[]);
+    desk.send(&preview, &[]).await.is(303, "");
+
+    desk.act("edit-pool?name=web", &[("quota", "1100GB")]).await;
+    assert_eq!(desk.get("/ui/do/edit-pool?name=web").await.form()["quota"], "1100 GB");
+    desk.get("/ui/export/pools.csv").await.is(200, &(1_100_u64 << 30).to_string());
+}
