@@ -4,7 +4,7 @@ use quartermaster_api::response::Response;
 use quartermaster_types::api::{Change, DryRunChanges, DryRunReplay};
 
 use super::changes::{self, is_detail, is_increase};
-use super::preview::{days_table, replay_section, unaffected_pools};
+use super::replay;
 use crate::api::body;
 use crate::view::{Block, Section};
 use crate::visit::Visit;
@@ -18,8 +18,8 @@ pub(super) async fn sections(visit: &Visit, licenses: Section, response: &Respon
         .blocks(changes::blocks(visit, &dry_run, "What changes"));
 
     let Ok(DryRunReplay { replay }) = body(response) else { return vec![licenses] };
-    let section = replay_section(visit, &replay, days_table(&replay));
-    let unaffected = unaffected_pools(visit, &replay).await;
+    let section = replay::section(visit, &replay);
+    let unaffected = replay::unaffected_pools(visit, &replay).await;
     let drops: Vec<&Change> =
         dry_run.changes.iter().filter(|change| !is_detail(change) && !is_increase(change)).collect();
     if replay.days.iter().any(|day| day.over) || !replay.seats.is_empty() || drops.iter().any(|one| needs_notes(one)) {

@@ -16,6 +16,7 @@ mod installation;
 mod issuing;
 mod password;
 mod preview;
+mod replay;
 mod slaves;
 mod subject;
 mod token;

@@ -2,30 +2,22 @@
 //!
 //! The form's request is sent as a dry run. For licenses and pools, the API can add a replay of recent days.
 
-use std::cmp::Reverse;
-
 use quartermaster_api::response::Response;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{
-    self as api, Change, DryRunChanges, DryRunReplay, ExpiringLicense, Pool, QuotaState, Replay, User, UserGroup,
-};
-use quartermaster_types::quantity::{self, counted};
+use quartermaster_types::api::{self as api, Change, DryRunChanges, DryRunReplay, ExpiringLicense, User, UserGroup};
+use quartermaster_types::quantity;
 use serde_json::Value;
 
 use super::action::Action;
-use super::{Values, acceptance, changes};
+use super::{Values, acceptance, changes, replay};
 use crate::api::{Call, body};
 use crate::screens::licenses;
 use crate::url::Url;
-use crate::view::{Block, Cell, Notice, Section, Table, Tone, joined, sentence, words};
+use crate::view::{Block, Notice, Section, Tone};
 use crate::visit::Visit;
 
 /// The period that a preview replays.
 const REPLAY: &str = "30d";
-/// Maximum number of pools that are searched for days over quota, which is one page of the API.
-const MAX_SEARCHED_POOLS: usize = 10_000;
-/// Maximum number of unaffected pools that a preview names.
-const MAX_NAMED_POOLS: usize = 5;
 
 /// Returns the sections that describe the response to a dry run. `edits` shows what the user has changed in the form.
 pub(super) async fn sections(
@@ -61,14 +53,7 @@ pub(super) async fn sections(
     }
 
     if let Ok(DryRunReplay { replay }) = body(response) {
-        // The notes sum up the days, so the table only has to be seen if one of them would still be over its quota.
-        let days = match days_table(&replay) {
-            Block::Table(table) if !replay.days.iter().any(|day| day.over) => {
-                Block::Collapsed("Days that would no longer be over quota".to_owned(), table)
-            }
-            days => days,
-        };
-        sections.push(replay_section(visit, &replay, days).blocks(unaffected_pools(visit, &replay).await));
+        sections.push(replay::section(visit, &replay).blocks(replay::unaffected_pools(visit, &replay).await));
     }
     sections
 }
@@ -150,58 +135,4 @@ fn is_entered(visit: &Visit, action: &Action, values: &Values, change: &Change) 
     let mut sizes = action.fields.iter().filter(|field| field.is_size());
     change.name == visit.param("name")
         && sizes.any(|field| is(&field.initial_name(), &change.before) && is(field.name, &change.after))
-}
-
-/// Compares what happened on recent days with what would have happened after the change.
-pub(super) fn days_table(replay: &Replay) -> Block {
-    let over =
-        |is_over| if is_over { Cell::badge(Tone::Bad, "over quota") } else { Cell::badge(Tone::Good, "within quota") };
-    let rows = replay.days.iter().map(|day| {
-        vec![
-            Cell::text(day.day.to_string()),
-            Cell::text(&day.name).note(words(&day.kind)),
-            Cell::volume(day.used_bytes, day.quota_bytes),
-            over(day.was_over),
-            over(day.over),
-        ]
-    });
-    Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows)
-        .or("No pool or stack that this change affects would have exceeded its quota.")
-}
-
-/// Shows the replayed `days`, followed by the refused seats and the notes.
-pub(super) fn replay_section(visit: &Visit, replay: &Replay, days: Block) -> Section {
-    let seats = &replay.seats;
-    Section::new(&format!("If this had been in effect since {}", replay.from))
-        .block(days)
-        .blocks((!seats.is_empty()).then(|| Block::Table(Table::of_objects(&visit.clock, seats))))
-        .blocks(replay.notes.iter().map(|note| Block::text(sentence(&visit.clock.localize(note)))))
-}
-
-/// Names the pools that exceeded their quota but are not affected by the change. The replay omits them, so the user
-/// might otherwise conclude that no pool would have been over.
-pub(super) async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
-    let pools: api::Page<Pool> = visit.api.get(Url::api("pools").with("limit", MAX_SEARCHED_POOLS)).await.ok()?;
-    let is_affected = |pool: &Pool| {
-        pool.name == visit.param("name") || replay.days.iter().any(|day| day.kind == "pool" && day.name == pool.name)
-    };
-    let days_over = |pool: &Pool| {
-        let closed_days = pool.warning_days.iter().filter(|day| **day >= replay.from).count() as u64;
-        closed_days + u64::from(pool.state == Some(QuotaState::Over))
-    };
-
-    let mut over: Vec<&Pool> = pools.items.iter().filter(|pool| days_over(pool) > 0 && !is_affected(pool)).collect();
-    if over.is_empty() {
-        return None;
-    }
-
-    over.sort_by_key(|pool| Reverse(days_over(pool)));
-    let named = over.iter().take(MAX_NAMED_POOLS);
-    let mut names = joined(named.map(|pool| format!("{} on {}", pool.name, counted(days_over(pool), "day"))));
-    if over.len() > MAX_NAMED_POOLS {
-        names += &format!(", and {} more", over.len() - MAX_NAMED_POOLS);
-    }
-    Some(Block::text(format!(
-        "Other pools would still have been over their quota: {names}. This change does not affect them."
-    )))
 }

@@ -173,3 +173,21 @@ async fn quotas_are_shown_in_one_unit_but_entered_and_exported_exactly() {
     assert_eq!(desk.get("/ui/do/edit-pool?name=web").await.form()["quota"], "1100 GB");
     desk.get("/ui/export/pools.csv").await.is(200, &(1_100_u64 << 30).to_string());
 }
+
+#[tokio::test]
+async fn a_long_replay_shows_every_warning_but_only_some_days() {
+    let desk = Desk::new().await;
+    for pool in ["a", "b", "c"] {
+        desk.api("POST", "pools", json!({"name": pool, "stack": "enterprise", "quota": "9GB", "slaves": [pool]})).await;
+        desk.api("POST", "usage", json!({"slave": pool, "sequence": 1, "rows": [{"bytes": 5_u64 << 30}]})).await;
+    }
+    let id = desk.read("licenses?search=Acme").await["items"][0]["id"].as_str().unwrap().to_owned();
+    let claims = json!({"quota": "2GB", "seats": [{"type": "review", "count": 1}]});
+    let preview = desk.preview(&format!("replace-license?name={id}"), claims).await;
+
+    for name in ["pool a", "pool b", "pool c", "stack enterprise"] {
+        preview.divides(&[&format!("The {name} would have been over its quota")], &[]);
+    }
+    let (shown, all) = preview.text.split_once("All days that").expect("a collapsed table");
+    assert_eq!([shown, all].map(|part| part.matches("data-label=\"Would be\"").count()), [3, 4]);
+}
