@@ -94,7 +94,9 @@ fn a_final_day_is_billed_once_and_only_with_late() {
         |nth| json!({"slave": "db-2", "sequence": 2 * nth, "time": site.time(nth / 8).to_string(), "rows": [{"bytes": 1}]}),
     );
     fs::write(site.cluster.path("backlog.json"), reports.collect::<Value>().to_string()).unwrap();
-    assert_eq!(site.cluster.run("usage report --file backlog.json --late").succeeds().stderr(), "");
+    // By the real clock, these times would be days ahead, and cause a warning.
+    let backlog = site.cluster.command("usage report --file backlog.json --late").clock_offset("+8d").run();
+    assert_eq!(backlog.succeeds().stderr(), "");
     assert_eq!(site.billed(), 1_540);
 
     // The cluster can no longer tell whether it has counted this report.
