@@ -17,7 +17,8 @@ use crate::{Context, Failure};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster usage adjust --slave db-1 --day 2026-11-22 --set 2GB --reason 'wrong unit'
-  quartermaster usage adjust --slave 'shop-*' --from 2026-11-16 --to 2026-11-22 --move-to shop --reason 'wrong team'
+  quartermaster usage adjust --slave 'shop-*' --from 2026-11-16 --to 2026-11-22 \\
+      --move-to shop --reason 'wrong team'
   quartermaster usage adjust --slave db-1 --day 2026-11-22 --undo --reason 'it was right'
   quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
   quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
