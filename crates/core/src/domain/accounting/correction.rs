@@ -1,7 +1,7 @@
 //! Corrections of a slave's day (since rules version 16).
 //!
 //! A *correction* sets a slave's figure for a day, moves it to another pool, or does both. Like an
-//! [adjustment](super::adjustment), it is stored beside the reported totals. It replaces only the earlier correction of
+//! [adjustment], it is stored beside the reported totals. It replaces only the earlier correction of
 //! the same day, slave and pool, so a repeat changes nothing, and the corrections of different slaves add up.
 //!
 //! The state does not know what a slave reported on a closed day, so the command carries that. Reports that arrive after
