@@ -56,7 +56,7 @@ fn table(visit: &Visit, changes: &[&Change]) -> Table {
 pub(super) fn is_detail(change: &Change) -> bool {
     let Change { kind, before, after, .. } = change;
     match change.field.as_str() {
-        // The preview names the licenses that are replaced or removed. If one expires before its renewal starts, that is no news.
+        // The preview already names the licenses that are replaced or removed, and a renewed one is expected to expire.
         "state" => {
             let is = |state: LicenseState| after == state.as_str();
             let is_renewed = is(LicenseState::Expired) && change.from.is_some();
