@@ -68,7 +68,7 @@ pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
 
     let mut notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
     if !warning.is_empty() {
-        notice = notice.more(visit.clock.localize(warning));
+        notice = notice.more(preview::with_rounded_use(&visit.clock.localize(warning)));
     }
 
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };

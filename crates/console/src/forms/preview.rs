@@ -18,6 +18,8 @@ use crate::visit::Visit;
 
 /// The period that a preview replays.
 const REPLAY: &str = "30d";
+/// The words after a volume in the API's warning about a quota that is too small.
+const BYTES_IN_USE: &str = " bytes in use";
 
 /// Returns the sections that describe the response to a dry run. `edits` shows what the user has changed in the form.
 pub(super) async fn sections(
@@ -71,9 +73,19 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
 }
 
 pub(super) fn consequences(warnings: &[String]) -> Option<Section> {
-    let (first, others) = warnings.split_first()?;
-    let notice = others.iter().fold(Notice::new(Tone::Warning, first), Notice::more);
-    Some(Section::new("Consequences").block(Block::Notice(notice)))
+    let mut texts = warnings.iter().map(|warning| with_rounded_use(warning));
+    let first = Notice::new(Tone::Warning, texts.next()?);
+    Some(Section::new("Consequences").block(Block::Notice(texts.fold(first, Notice::more))))
+}
+
+/// Rewrites the bytes in use in the API's warnings in a larger unit. They are rounded up, so that they still exceed the
+/// quota beside them.
+pub(super) fn with_rounded_use(warnings: &str) -> String {
+    let rounded = |part: &str| {
+        let (text, bytes) = part.strip_suffix(BYTES_IN_USE)?.rsplit_once(' ')?;
+        Some(format!("{text} {} in use", quantity::at_least(bytes.parse().ok()?)))
+    };
+    warnings.split_inclusive(BYTES_IN_USE).map(|part| rounded(part).unwrap_or_else(|| part.to_owned())).collect()
 }
 
 /// Returns the effects of an account change that its form does not show.

@@ -175,6 +175,20 @@ async fn quotas_are_shown_in_one_unit_but_entered_and_exported_exactly() {
 }
 
 #[tokio::test]
+async fn a_warning_rounds_the_volume_in_use_up() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Rest", "quota": "3GB"})).await;
+    desk.api("POST", "usage", json!({"slave": "web-1", "sequence": 2, "rows": [{"bytes": 1}]})).await;
+    let id = desk.read("licenses?search=Acme").await["items"][0]["id"].as_str().unwrap().to_owned();
+    let warning = "drops from 103 GB to 3 GB, below the 3.01 GB in use.";
+
+    let preview = desk.get(&format!("/ui/do/remove-license?name={id}")).await;
+    preview.divides(&[warning, "from 1 to 0, below the 1 in use."], &[]);
+    let done = desk.send(&preview, &[("_confirmed", "Acme")]).await;
+    desk.get(done.headers["location"].to_str().unwrap()).await.is(200, warning);
+}
+
+#[tokio::test]
 async fn a_long_replay_shows_every_warning_but_only_some_days() {
     let desk = Desk::new().await;
     for pool in ["a", "b", "c"] {
