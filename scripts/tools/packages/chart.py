@@ -26,6 +26,7 @@ RELEASES = {
     "0.9": "d838608e",
     "0.10": "aaae69d2",
     "0.11": "03bcc353",
+    "0.12": "3091792c",
 }
 """The commit of each release that has a chart."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")

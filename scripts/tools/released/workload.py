@@ -1,6 +1,7 @@
 """Writes of rules 9 and later, which the upgrade soak repeats in every step so that both builds propose and decide them."""
 
 from datetime import date, timedelta
+from typing import Any
 
 from testkit.checks import expect_equal
 from testkit.client import Client
@@ -24,6 +25,17 @@ from released import (
 
 SHARED_EPOCHS = 6
 """More epochs than a slave could have open before rules 10."""
+
+
+def yesterday(client: Client) -> str:
+    return str(date.fromisoformat(client.call(200, "GET", "/api/v1/cluster")["day"]) - timedelta(days=1))
+
+
+def correct(client: Client, slave: str, day: str, **change: object) -> list[dict[str, Any]]:
+    """Corrects one day of a slave, and returns the rows of the response."""
+    correction = {"slaves": [slave], "from": day, "to": day, **change}
+    result = client.call(200, "PUT", "/api/v1/usage/adjustments/slaves", correction, quartermaster_reason="a mistake")
+    return list(result.get("days", []))
 
 
 class Workload:
@@ -102,6 +114,7 @@ class Workload:
             self.accept_expiry(client)
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 16:
             self.correct_usage(client)
+            self.move_usage(client)
         client.check()
 
         for node in self.cluster.members:
@@ -182,13 +195,26 @@ class Workload:
     def correct_usage(self, client: Client) -> None:
         """Takes a pool over yesterday's quota, and withdraws the warning by correcting the slave."""
         name = f"corrected-{self.rounds}"
-        day = str(date.fromisoformat(client.call(200, "GET", "/api/v1/cluster")["day"]) - timedelta(days=1))
+        day = yesterday(client)
         gates.create_pool(client, 201, name)
         client.report(f"{name}@relay", 1, 5000, time=f"{day}T12:00:00Z")
 
-        correction = {"slaves": [f"{name}@relay"], "from": day, "to": day, "set_bytes": 0}
-        result = client.call(200, "PUT", "/api/v1/usage/adjustments/slaves", correction, quartermaster_reason="wrong unit")
-        expect_equal([row["warning"] for row in result.get("days", [])], ["withdrawn"], "the corrected warning")
+        rows = correct(client, f"{name}@relay", day, set_bytes=0)
+        expect_equal([row["warning"] for row in rows], ["withdrawn"], "the corrected warning")
+
+    def move_usage(self, client: Client) -> None:
+        """Bills a new slave's usage to another pool. Every other round undoes the move of the previous one."""
+        name = f"moved-{self.rounds}"
+        day = yesterday(client)
+        gates.create_pool(client, 201, name)
+        client.report(f"{name}@relay", 1, 1, time=f"{day}T12:00:00Z")
+
+        rows = correct(client, f"{name}@relay", day, move_to="opened")
+        expect_equal([row["moved_to"] for row in rows], ["opened"], "the billed pool")
+
+        if self.rounds % 2 == 0:
+            rows = correct(client, f"moved-{self.rounds - 1}@relay", day, undo=True)
+            expect_equal([row["moved_to"] for row in rows], [None], "the billed pool after the move was undone")
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""
