@@ -30,7 +30,7 @@ from packages.load import CREATE_POOL, Api
 from packages.namespaces import rerun_isolated
 from packages.stack import STEP_SECONDS
 
-IMAGE = "quartermaster:0.12.0"
+IMAGE = "quartermaster:0.13.0"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
 LIMITS = "--set resources.limits.cpu=1,resources.limits.memory=1Gi"

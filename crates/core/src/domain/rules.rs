@@ -292,7 +292,6 @@ predicates! {
         /// A report for an earlier day also records the pool that its slave is in today.
         places_slaves_by_late_reports,
     }
-    // The versions above have been released, so new predicates belong here.
     RULES_16 {
         /// A license inherits the acceptance of an expiry only if it grants no more than the accepted ones that it replaces.
         limits_inherited_acceptances,
@@ -301,4 +300,6 @@ predicates! {
         /// A heartbeat does not shorten a lease that a running job has extended.
         keeps_leases_of_jobs,
     }
+    // The versions above have been released, so new predicates belong here.
+    RULES_17 {}
 }

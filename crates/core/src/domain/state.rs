@@ -52,8 +52,13 @@ pub const RULES_14: Rules = Rules::new(14);
 pub const RULES_15: Rules = Rules::new(15);
 /// The rules introduced in version 0.12.
 pub const RULES_16: Rules = Rules::new(16);
+/// The rules introduced in version 0.13.
+pub const RULES_17: Rules = Rules::new(17);
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: Rules = RULES_16;
+pub const NEWEST_RULES: Rules = RULES_17;
+/// The oldest rules under which a cluster serves clients' writes: those of the previous release. A cluster that is below
+/// them adopts them by itself. Older rules only decide the log entries that came before that.
+pub const OLDEST_SERVED_RULES: Rules = RULES_16;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
