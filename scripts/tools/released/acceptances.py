@@ -13,7 +13,7 @@ from released.user_files import Expect
 OVERLAP = "accepted-overlap"
 """Its renewal has begun early."""
 INHERITED = "accepted-inherited"
-"""A larger license has replaced the accepted one, and has kept its acceptance."""
+"""Another license has replaced the accepted one, and has kept its acceptance. In the fixture of 0.11, it is larger."""
 OUTDATED = "accepted-outdated"
 """Its renewal was removed after the acceptance, so less would remain."""
 WITHDRAWN = "accepted-withdrawn"
@@ -79,7 +79,7 @@ def finish(client: Client) -> list[Question]:
     pilot = install(client, INHERITED, "pilot", 5, **PERIODS["old"])
     client.call(404, "POST", f"/api/v1/licenses/{pilot},{'0' * len(pilot)}/accept-expiry")
     client.call(200, "POST", f"/api/v1/licenses/{pilot}/accept-expiry")
-    client.call(201, "POST", f"/api/v1/licenses/{pilot}/replace", client.sign(INHERITED, claims(INHERITED, "old", 500)))
+    client.call(201, "POST", f"/api/v1/licenses/{pilot}/replace", client.sign(INHERITED, claims(INHERITED, "old", 5)))
 
     expect_equal(accepted(client), [OVERLAP, INHERITED, LAPSED], "the acceptances that hold")
     expect_equal(warned(client), [OUTDATED, WITHDRAWN, NEIGHBOR], "the warnings about expiries")

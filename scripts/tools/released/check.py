@@ -32,6 +32,7 @@ from released import (
     rules_13,
     rules_14,
     rules_15,
+    rules_16,
     surface,
     user_files,
 )
@@ -160,6 +161,8 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 rules_14.check(verdict.expect, client)
             if release >= (0, 11):
                 rules_15.check(verdict.expect, client)
+            if release >= (0, 12):
+                rules_16.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:

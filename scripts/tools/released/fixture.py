@@ -29,6 +29,7 @@ from released import (
     rules_13,
     rules_14,
     rules_15,
+    rules_16,
     user_files,
 )
 
@@ -166,6 +167,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
     has_rules_13 = is_at_least(node.binary, (0, 9))
     has_rules_14 = is_at_least(node.binary, (0, 10))
     has_rules_15 = is_at_least(node.binary, (0, 11))
+    has_rules_16 = is_at_least(node.binary, (0, 12))
     agent = None
     try:
         node.start()
@@ -200,6 +202,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
                 rules_14.live(client, number)
             if has_rules_15:
                 rules_15.live(client, number)
+            if has_rules_16:
+                rules_16.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
 
@@ -211,6 +215,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
         requests = rules_13.finish(client) if has_rules_13 else []
         requests += rules_14.finish(client) if has_rules_14 else []
         requests += rules_15.finish(client) if has_rules_15 else []
+        requests += rules_16.finish(client) if has_rules_16 else []
         requests += rules_12.finish(client) if has_rules_12 else []
         requests += rules_11.finish(client) if has_rules_11 else []
         requests += rules_10.finish(client) if has_rules_10 else []

@@ -13,6 +13,7 @@ use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15,
+    RULES_16,
 };
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
@@ -116,6 +117,12 @@ async fn the_tenth_releases_log_is_decided_again_record_by_record() {
 async fn the_eleventh_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("0.11", RULES_15, 1247, "121f9b475c25ae0530f3efaf3a7d834366db4fb858a6a27a7c23c8a7c8be9440").await;
+}
+
+#[tokio::test]
+async fn the_twelfth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("0.12", RULES_16, 1285, "88261ea53f4b921eb129dd699661c791148a0907b5eb175bbcfd6e33950aada0").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
