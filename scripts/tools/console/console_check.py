@@ -98,9 +98,6 @@ class Day:
         command = self.browser.find('//span[@class="command"][contains(., "@splunk.body")][contains(., "curl")]').text
         assert command.startswith("curl ") and command.count("\n") == 1, command
 
-        self.open("manual/monitoring.md#noleader")
-        wait_until("the old link leads on", lambda: self.browser.driver.current_url.endswith("/reference/alerts.md#noleader"))
-
         self.browser.find('//input[@name="q"]').send_keys("replace a node")
         self.browser.press("Search")
         self.browser.sees("› Replace a node")

@@ -56,7 +56,7 @@ def anchors(page: Path) -> list[str]:
 
 
 def check_links(doc: Path) -> None:
-    """Checks that the links of all pages, and the addresses of all releases, lead to an installed file and heading."""
+    """Checks that the links of all pages, and the addresses of the latest release, lead to an installed file and heading."""
     links = {(page, link) for page in doc.rglob("*.md") for link in re.findall(r"\]\(([^):]+)\)", prose(page))}
     for released in ROOT.glob("tests/released/*/links.txt"):
         links |= {(doc / "README.md", link) for link in released.read_text(encoding="utf-8").split()}

@@ -149,7 +149,6 @@ async fn running_programs_go_on_after_a_top_up_only_where_a_seat_is_free() {
     assert_eq!(site.renew().await, ["75m", "75m", "5m"]);
     site.customer.pass(5 * MINUTE, false);
     assert_eq!(site.renew().await, ["75m", "75m", "overused"]);
-    assert_eq!(site.verifiers.released.as_ref().expect("a result")["verdict"], "seat_ended");
 }
 
 #[tokio::test]
@@ -226,7 +225,6 @@ async fn a_seat_may_have_the_workers_of_two_licenses_while_both_last() {
     site.give_back(1);
     let (hours, proof) = site.borrow(Some(20), DAY).await;
     assert_eq!((hours, site.verdict(&proof, &saved())), (1, "60m".to_owned()));
-    assert_eq!(site.verifiers.released.as_ref().expect("a result")["valid_for_ms"], HOUR);
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::LicenseId;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::{RULES_8, RULES_14};
+use quartermaster_core::domain::state::RULES_14;
 use quartermaster_types::duration::millis;
 use serde_json::json;
 
@@ -223,18 +223,6 @@ impl History<'_> {
 
     fn verify(&mut self, proof: &str, expected: &Expected, from: u64) {
         let (ours, is_saved) = (self.verifiers.verify(proof, expected, self.released, from), expected.nonce.is_none());
-        let valid_for_ms = ours.as_ref().ok().map(|verified| millis(verified.valid_for));
-        if let Some(released) = &self.verifiers.released {
-            let released_ms = released["valid_for_ms"].as_u64();
-            if self.customer.ahead == 0 {
-                assert_eq!(released_ms.is_some(), ours.is_ok(), "what version 0.3 accepts is accepted: {proof}");
-            }
-            // Then the invariant holds for released verifiers, too. The manual lists the two exceptions.
-            let is_exception = !is_saved && (self.customer.ahead > 0 || proof.contains("until_ms"));
-            if self.customer.state().rules >= RULES_8 && !is_exception {
-                assert_eq!(released_ms, valid_for_ms, "{proof}");
-            }
-        }
         if let Ok(verified) = ours {
             self.accepted.push(Accepted { to: from + millis(verified.valid_for), verified, is_saved, from });
         }

@@ -1,4 +1,4 @@
-//! The client crate, the example in Python, and the example as versions 0.3, 0.4 and 0.10 released it.
+//! The client crate, the example in Python, and the example as the latest release has it.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -15,16 +15,13 @@ pub(super) struct Verifiers {
     python: Option<Process>,
     /// How often each verdict was given.
     pub(super) verdicts: BTreeMap<&'static str, u64>,
-    /// The result of the example of 0.3 for the last proof, if the examples run.
-    pub(super) released: Option<Value>,
 }
 
 impl Verifiers {
     pub(super) fn start() -> Verifiers {
         let python = Command::new("python3")
             .args(format!("scripts/tools/checks/verify_proofs.py {ISSUER}"))
-            .args("examples/verify_proof.py tests/released/0.3/verify_proof.py")
-            .args("tests/released/0.4/verify_proof.py tests/released/0.10/verify_proof.py")
+            .args("examples/verify_proof.py tests/released/0.12/verify_proof.py")
             .env("PYTHONPATH", client_library("cryptography-51.0.1"))
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())
@@ -33,11 +30,10 @@ impl Verifiers {
     }
 
     pub(super) fn client_crate_only() -> Verifiers {
-        Verifiers { python: None, verdicts: BTreeMap::new(), released: None }
+        Verifiers { python: None, verdicts: BTreeMap::new() }
     }
 
-    /// Returns the crate's verdict. The example and its copies since 0.4 have to agree, and 0.3's has to accept what
-    /// they accept.
+    /// Returns the crate's verdict. The example and its released copy have to agree.
     pub(super) fn verify(
         &mut self,
         proof: &str,
@@ -57,8 +53,8 @@ impl Verifiers {
         });
         python.write_line(&question.to_string());
         let line = python.read_line();
-        let [example, of_release, of_0_4, of_0_10]: [Value; 4] = serde_json::from_str(&line).expect("four results");
-        for (field, value) in [&of_0_4, &of_0_10].into_iter().flat_map(|copy| copy.as_object().expect("an object")) {
+        let [example, copy]: [Value; 2] = serde_json::from_str(&line).expect("two results");
+        for (field, value) in copy.as_object().expect("an object") {
             assert_eq!(&example[field], value, "{question}");
         }
 
@@ -70,10 +66,7 @@ impl Verifiers {
             let expires: Option<Timestamp> = serde_json::from_value(example["expires"].clone()).expect("a time");
             let seconds = |time: Timestamp| time.millis() / 1_000;
             assert_eq!(expires.map(seconds), verified.expires.map(seconds), "{question}");
-            assert_eq!(of_release["features"], features, "{of_release} for {question}");
-            assert!(of_release["valid_for_ms"].as_u64() >= Some(valid_for_ms), "{of_release} for {question}");
         }
-        self.released = Some(of_release);
         ours
     }
 }

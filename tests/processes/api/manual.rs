@@ -1,8 +1,6 @@
 //! The manual that the binary embeds.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::Path;
 
 use quartermaster_testkit::{Response, assert_contains};
 
@@ -95,27 +93,9 @@ fn the_files_for_monitoring_can_be_downloaded() {
 }
 
 #[test]
-fn the_addresses_of_every_release_lead_to_their_text() {
+fn the_addresses_of_the_latest_release_lead_to_their_text() {
     let mut reader = Reader::new();
-    for release in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")).unwrap() {
-        let folder = release.unwrap().path();
-        if folder.is_dir() {
-            for link in fs::read_to_string(folder.join("links.txt")).unwrap().lines() {
-                reader.open(&address_of(link));
-            }
-        }
+    for link in include_str!("../../released/0.12/links.txt").lines() {
+        reader.open(&address_of(link));
     }
-
-    for (old, new) in [
-        ("monitoring.md#noleader", "reference/alerts.md#noleader"),
-        ("runbooks/clock.md", "reference/alerts.md#clockskew"),
-        ("operating.md#replace-a-node", "operate/recovery.md#replace-a-node"),
-        ("dialects/elastic.md#behaviour", "dialects/elastic.md#behavior"),
-        ("tour.md", "contributing/tour.md"),
-    ] {
-        assert_eq!(reader.open(&address_of(old)), address_of(new));
-    }
-
-    // Released messages also name a section in words.
-    assert_contains(&reader.get("/ui/manual/sizing.md").text(), "href=\"/ui/manual/reference/capacity.md#overload\"");
 }

@@ -3,11 +3,10 @@
 use std::fs;
 
 use quartermaster_client::types;
-use quartermaster_testkit::{Command, MockServer, Output, Reaction, require, wait_for};
+use quartermaster_testkit::{Command, MockServer, Output, Reaction, wait_for};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
-use crate::harness::node::BINARY;
 
 /// Checks the exit code and the state that goes with it, and returns the rest of the first line.
 #[track_caller]
@@ -159,31 +158,6 @@ fn a_result_that_cannot_be_saved_is_always_printed_and_destroys_no_file() {
     }
     assert_eq!(fs::read_to_string(folder.path().join("token")).unwrap(), "qm_secret");
     assert_eq!(summary(&check("-"), 3), "cannot write this file to standard output");
-}
-
-#[test]
-fn the_cron_script_of_0_11_prints_the_same_changes_and_its_file_can_be_taken_over() {
-    require!(Program("jq"));
-
-    let cluster = Cluster::start(1);
-    fs::write(cluster.path("token"), &cluster.token).unwrap();
-    let check = format!("{BINARY} status --check --addr {} --token-file token", cluster.nodes[0].url());
-    let script = include_str!("../../released/0.11/check_quartermaster_changes");
-    let script = script.replace("/usr/local/bin/check_quartermaster", &check);
-    let option = |file| format!("{check} --changes {file}");
-    let prints = |line: &str| {
-        let output = cluster.in_folder(Command::shell(line)).env("HOME", cluster.folder.path()).run();
-        assert_eq!(output.stderr(), "");
-        output.stdout().starts_with("QUARTERMASTER ")
-    };
-
-    let both = || [prints(&script), prints(&option("last"))];
-    assert_eq!([both(), both()], [[true; 2], [false; 2]]);
-    cluster.install(&cluster.signed_license("1TB"));
-    assert_eq!([both(), both()], [[true; 2], [false; 2]]);
-
-    prints(&option(".check_quartermaster"));
-    assert!(!prints(&option(".check_quartermaster")));
 }
 
 #[test]

@@ -82,12 +82,12 @@ fn the_saved_file_is_verified_with_the_issuer_or_the_ca() {
 }
 
 #[test]
-fn the_released_verifiers_accept_the_saved_file() {
+fn the_example_and_its_released_copy_accept_the_saved_file() {
     require!(Library("cryptography-51.0.1"));
 
     let cluster = with_laptop();
     cluster.run("seat borrow laptop --for 48h --out laptop.proof").succeeds();
-    for folder in ["examples", "tests/released/0.3", "tests/released/0.4", "tests/released/0.10"] {
+    for folder in ["examples", "tests/released/0.12"] {
         Command::new("python3")
             .arg(format!("{}/{folder}/verify_proof.py", env!("CARGO_MANIFEST_DIR")))
             .arg(cluster.path("laptop.proof"))

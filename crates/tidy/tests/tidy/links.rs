@@ -95,7 +95,7 @@ fn every_redirect_leads_from_a_former_address_to_a_current_one() {
 }
 
 #[test]
-fn the_addresses_of_every_release_exist_or_are_redirected() {
+fn the_addresses_of_the_latest_release_exist_or_are_redirected() {
     let redirects = redirects();
     let is_redirected = |link: &str| {
         let (page, fragment) = link.split_at(link.find('#').unwrap_or(link.len()));

@@ -1,16 +1,18 @@
-"""A program that uses the public interface of version 0.10's Python library. It must keep working with every later one.
+"""A program that uses the public interface of version 0.12's Python library. It must keep working.
 
 The arguments are a seat type and the file with its issuer's public key. The license has one seat, which may be borrowed, the
 owner Acme and the feature gpu. It expires on 2099-12-31, and covers the releases of 2027. The environment names the nodes, the
-CA and the token. When the program prints "waiting for an operator", an operator must release its seat.
+CA and the token. Whenever the program prints "waiting for an operator", an operator must release its seat.
 """
 
 import logging
 import os
 import pickle
+import signal
 import socket
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
@@ -32,6 +34,14 @@ def error_of(**options):
     except SeatError as error:
         return error
     raise AssertionError(f"took a seat with {options}")
+
+
+def raised_by(function):
+    try:
+        function()
+    except BaseException as error:
+        return error
+    raise AssertionError(f"{function} has succeeded")
 
 
 def hold(**options):
@@ -65,6 +75,53 @@ def queue(pool):
         watcher.has_message.wait()
         assert not waiting.done()
     assert waiting.result() == "Acme"
+
+
+def check_only_within_block():
+    seat = Seat(SEAT_TYPE)
+    assert isinstance(raised_by(seat.check), RuntimeError)
+    with seat:
+        assert seat.check() is None
+    assert isinstance(raised_by(seat.check), RuntimeError)
+
+
+def read_powershell_token():
+    token = Path(os.environ["QUARTERMASTER_TOKEN_FILE"]).read_text(encoding="utf-8").strip()
+    for encoding in ("utf-16-le", "utf-16-be"):
+        Path("powershell.token").write_bytes(f"\ufeff{token}\r\n".encode(encoding))
+        with Seat(SEAT_TYPE, token_file="powershell.token") as seat:
+            seat.check()
+
+
+def terminate():
+    """Leaves the block as the release's example does. The next step needs the seat that this returns."""
+
+    def block():
+        with Seat(SEAT_TYPE):
+            signal.raise_signal(signal.SIGTERM)
+
+    signal.signal(signal.SIGTERM, lambda *_: (signal.signal(signal.SIGTERM, signal.SIG_IGN), sys.exit(143)))
+    assert raised_by(block).code == 143
+
+
+def compute(seat):
+    while True:
+        seat.check()
+        time.sleep(0.1)
+
+
+def lose_while_computing():
+    errors = []
+
+    def block():
+        with Seat(SEAT_TYPE) as seat, ThreadPoolExecutor() as pool:
+            workers = [pool.submit(compute, seat) for _ in range(2)]
+            print("computing, and waiting for an operator", flush=True)
+            errors.extend(worker.exception() for worker in workers)
+
+    # Every thread that checks learns of the loss, and so does the end of the block.
+    errors.append(raised_by(block))
+    assert [(type(error), error.code) for error in errors] == [(SeatLost, "released")] * 3, errors
 
 
 def licensed(connection):
@@ -103,7 +160,7 @@ def lose(connection):
 
     try:
         with Seat(SEAT_TYPE, on_lost=on_lost, **connection):
-            print("waiting for an operator", flush=True)
+            print("idle, and waiting for an operator", flush=True)
             lost.wait()
     except SeatLost as error:
         assert isinstance(error, SeatError) and error.code == "released"
@@ -147,6 +204,10 @@ def main():
         offline = {**connection, "addresses": f"https://127.0.0.1:{closed.getsockname()[1]}"}
 
         queue(pool)
+        check_only_within_block()
+        read_powershell_token()
+        terminate()
+        lose_while_computing()
         # From here on, only the arguments say where the cluster is.
         for name in variables.values():
             del os.environ[name]
