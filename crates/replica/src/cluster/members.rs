@@ -364,8 +364,7 @@ fn address_of(member: &Member) -> NodeAddress {
     }
 }
 
-/// Forwards a join request to the leader, which might not be listed in the ticket. Leaders running 0.2 or earlier do
-/// not accept forwarded joins, so the joining node must contact them directly.
+/// Forwards a join request to the leader, which might not be listed in the ticket.
 pub(crate) async fn join(shared: &Arc<Shared>, node: u64, secret: String, member: Member) -> PeerReply {
     let leader = shared.leadership.borrow().leader;
     let Some(other) = leader.filter(|&leader| leader != shared.node) else {

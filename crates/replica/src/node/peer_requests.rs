@@ -209,7 +209,6 @@ impl RequestHandler for PeerRequests {
             // Only members may forward joins. The sender may be a member that this node does not know yet, so let it
             // retry.
             PeerCall::Join { .. } => PeerReply::Busy,
-            PeerCall::Acknowledged => PeerReply::Acknowledged(self.shared.peers.acknowledged(from)),
             PeerCall::Status => {
                 self.shared.peer_reports.reached_by(from);
                 PeerReply::Status(report::own_status(&self.shared))
@@ -225,11 +224,6 @@ impl RequestHandler for PeerRequests {
             PeerCall::Includes(theirs) => {
                 PeerReply::Includes(history::includes(&self.shared, &self.log, *theirs).await)
             }
-            // Older versions request the report in these four parts.
-            PeerCall::Build => PeerReply::Build(report::own(&self.shared).into()),
-            PeerCall::Health => PeerReply::Health(report::own(&self.shared).into()),
-            PeerCall::Obstacles => PeerReply::Obstacles(report::own(&self.shared).into()),
-            PeerCall::Details => PeerReply::Details(report::own(&self.shared).into()),
             PeerCall::Members(change) => {
                 change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)
             }

@@ -13,12 +13,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
 use super::client::{CallError, LocalNode, Peer, Peers};
-use super::compat::REPORT_MESSAGES;
 use super::connect::connect;
 use super::framing::{Link, LinkError, Reader, Writer};
-use super::messages::{
-    MembersCall, PeerCall, PeerReply, Purpose, Request, RequestBody, Response, ResponseBody, WIRE_FORMAT,
-};
+use super::messages::{PeerCall, PeerReply, Purpose, Request, RequestBody, Response, ResponseBody, WIRE_FORMAT};
 use crate::host;
 
 /// Maximum number of requests queued for one connection. Further requests fail without being sent.
@@ -27,18 +24,6 @@ const MAX_QUEUED_CALLS: usize = 1_024;
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// A connection is considered dead after this long without a message. This spans several ping intervals.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
-
-/// Returns the oldest message set that contains the request.
-const fn required_message_set(request: &RequestBody) -> u8 {
-    match request {
-        RequestBody::Call(PeerCall::Report) => REPORT_MESSAGES,
-        RequestBody::Call(PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::Details) => 5,
-        RequestBody::Call(PeerCall::Obstacles) => 4,
-        RequestBody::Call(PeerCall::Health | PeerCall::Join { .. }) => 3,
-        RequestBody::Call(PeerCall::Build | PeerCall::Members(MembersCall::Update { .. })) => 2,
-        _ => 1,
-    }
-}
 
 /// A request to send, and the channel for its response.
 pub(super) struct Job {
@@ -58,8 +43,6 @@ enum RequestError {
 /// Requests that were sent, by their ids.
 #[derive(Default)]
 struct PendingRequests {
-    /// The newest message set that the peer supports.
-    messages: u8,
     /// The id of the latest request.
     last_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Result<ResponseBody, RequestError>>>,
@@ -167,9 +150,7 @@ fn remaining_ms(deadline: Instant) -> u32 {
 async fn run(local: LocalNode, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
     let pending = Mutex::new(PendingRequests::default());
     let error = match peer.connect(local, Purpose::Calls).await {
-        Ok(Link { reader, writer, messages }) => {
-            pending.lock().messages = messages;
-            peer.set_messages(messages);
+        Ok(Link { reader, writer }) => {
             peer.is_connected.store(true, Ordering::Relaxed);
 
             let error = host::select! {
@@ -258,13 +239,9 @@ async fn read_responses(peer: &Peer, pending: &Mutex<PendingRequests>, mut reade
 }
 
 impl PendingRequests {
-    /// Registers a job and returns its request, or `None` if the caller is gone or the peer does not support the call.
+    /// Registers a job and returns its request, or `None` if the caller is gone.
     fn register(&mut self, job: Job) -> Option<Request> {
         if job.reply.is_closed() {
-            return None;
-        }
-        if self.messages < required_message_set(&job.body) {
-            drop(job.reply.send(Err(RequestError::NotSent(LinkError::OlderBuild))));
             return None;
         }
 

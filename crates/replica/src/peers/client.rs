@@ -4,7 +4,7 @@
 //! the one in the membership. The peer may still be listening at an earlier one.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -15,7 +15,6 @@ use tokio::time::{Instant, timeout};
 
 use super::addresses::Addresses;
 use super::calls::{Job, as_reply};
-use super::compat;
 use super::connect::{CONNECT_TIMEOUT, connect_any};
 use super::framing::{ByteCounters, Link, LinkError};
 use super::history::{Greeting, HistoryCheck};
@@ -185,8 +184,6 @@ pub(crate) struct Peer {
     count: Arc<ByteCounters>,
     failures: AtomicU64,
     round_trip_us: AtomicU64,
-    /// The newest message set that the peer supported on the last call connection; 0 if there has been none.
-    messages: AtomicU8,
     /// True if the peer rejected the last connection because this node is not a member.
     says_removed: AtomicBool,
 }
@@ -291,14 +288,10 @@ impl Peers {
         as_reply(node, self.request(&peer, RequestBody::Call(call), deadline).await?)
     }
 
-    /// Asks a member of any version for its report. Returns `None` if it does not respond before `deadline`.
+    /// Asks a member for its report. Returns `None` if it does not respond before `deadline`.
     pub async fn report(&self, node: u64, deadline: Instant) -> Option<NodeReport> {
-        // Try the current call first, because the peer's version is only known once a connection is open.
         match self.call(node, PeerCall::Report, deadline).await {
             Ok(PeerReply::Report(report)) => Some(*report),
-            Err(failed) if failed.surely_not_sent() && self.messages(node)? < compat::REPORT_MESSAGES => {
-                compat::request_parts(self, node, deadline).await
-            }
             Ok(_) | Err(_) => None,
         }
     }
@@ -310,11 +303,6 @@ impl Peers {
             Ok(ResponseBody::Pong(leader)) => leader,
             Ok(_) | Err(_) => None,
         }
-    }
-
-    /// Returns the newest message set that `node` supported when it was last called.
-    pub(crate) fn messages(&self, node: u64) -> Option<u8> {
-        Some(self.get(node)?.messages.load(Ordering::Relaxed)).filter(|&messages| messages > 0)
     }
 
     /// Ends the stream of log entries to `node`, so that the log can be purged. openraft keeps all entries that a
@@ -478,14 +466,8 @@ impl Peer {
             count: Arc::default(),
             failures: AtomicU64::new(0),
             round_trip_us: AtomicU64::new(0),
-            messages: AtomicU8::new(0),
             says_removed: AtomicBool::new(false),
         }
-    }
-
-    /// Stores the newest message set that the peer supports.
-    pub(super) fn set_messages(&self, messages: u8) {
-        self.messages.store(messages, Ordering::Relaxed);
     }
 
     /// Opens a connection for `purpose`, unless the peer is in backoff or its history rules that purpose out.

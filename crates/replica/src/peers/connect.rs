@@ -17,7 +17,7 @@ use tokio_rustls::TlsConnector;
 
 use super::client::{LocalNode, Security};
 use super::framing::{ByteCounters, Channel, Link, LinkError};
-use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejection, Welcome};
+use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, OLDEST_MESSAGES, Purpose, Rejection, Welcome};
 use crate::host::{FuturesUnordered, TcpStream};
 
 /// Timeout for opening a connection to one address, including the greeting.
@@ -141,10 +141,8 @@ async fn greet(link: &mut Link, local: &LocalNode, target: u64, purpose: Purpose
     let hello = Hello { magic: MAGIC, newest: NEWEST_MESSAGES, cluster, node: local.node, target, purpose };
     link.writer.send(GREETING_FORMAT, &hello).await?;
     match link.reader.read(GREETING_FORMAT).await?.ok_or(LinkError::Closed)? {
-        Welcome::Accepted { format: format @ 1..=NEWEST_MESSAGES } => {
-            link.messages = format;
-            Ok(())
-        }
+        Welcome::Accepted { format: OLDEST_MESSAGES..=NEWEST_MESSAGES } => Ok(()),
+        Welcome::Accepted { format: ..OLDEST_MESSAGES } => Err(LinkError::TooOld(target)),
         Welcome::Accepted { .. } => Err(LinkError::Unexpected),
         Welcome::No(rejected) => Err(LinkError::Rejected(rejected)),
     }

@@ -66,9 +66,12 @@ pub(crate) enum LinkError {
     /// The address is not a loopback address, which is required without TLS.
     #[error("{0} is not a loopback address, and this cluster runs without TLS")]
     NotLoopback(String),
-    /// The peer does not support this message.
-    #[error("the peer runs an older build")]
-    OlderBuild,
+    /// The node with this id only supports message sets that this build no longer does.
+    #[error(
+        "node {0} runs version 0.5 or older, which cannot work with this one: stop all nodes, and then start each on \
+        this version"
+    )]
+    TooOld(u64),
     /// The peer sent a message that is not expected at this point.
     #[error("the peer sent an unexpected message")]
     Unexpected,
@@ -99,8 +102,6 @@ pub(crate) struct Link {
     pub reader: Reader,
     /// The sending half.
     pub writer: Writer,
-    /// The newest message set that both sides support; 1 until the greeting is done.
-    pub messages: u8,
 }
 
 /// The receiving half.
@@ -127,7 +128,6 @@ impl Link {
         Self {
             reader: Reader { frames: FramedRead::new(read, codec(MAX_GREETING_BYTES)), count: Arc::clone(&count) },
             writer: Writer { frames: writer, count },
-            messages: 1,
         }
     }
 

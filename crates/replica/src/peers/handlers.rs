@@ -58,7 +58,7 @@ pub(super) async fn serve_appends<I: RequestHandler>(
     from: u64,
 ) -> Result<(), LinkError> {
     let mut appends = AppendConnection { state, from, running: None, waiting: VecDeque::new(), failed: None };
-    let Link { reader, writer, messages: _ } = link;
+    let Link { reader, writer } = link;
     loop {
         let has_room = appends.waiting.len() < MAX_IN_FLIGHT;
         host::select! {
@@ -156,7 +156,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
     from: u64,
     purpose: Purpose,
 ) -> Result<(), LinkError> {
-    let Link { reader, writer, messages: _ } = link;
+    let Link { reader, writer } = link;
     let (responses, mut finished) = mpsc::channel::<Response>(MAX_CALLS);
     let permits = Arc::new(Semaphore::new(MAX_CALLS));
     // Dropping the set cancels the calls that are still running when the connection closes.

@@ -13,25 +13,16 @@ use openraft::errors::RPCError;
 use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
 
-pub use super::compat::{Build, Details, Health, Obstacles};
 pub use super::history::{AppliedPosition, Summary};
 use crate::types::{DeltaBase, Member, NodeReport, PeerStatus, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
-/// The latest message set that this build supports. All sets use [`WIRE_FORMAT`]. Version 0.1 supports set 1 and closes
-/// any connection on which it receives something else, so newer messages are only sent to peers that announce a higher
-/// set.
-///
-/// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
-/// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
-/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides send a digest of their first record and their
-///   membership, except on a connection for joining
-/// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::Details`] and [`SnapshotPart::BeginDelta`]. The
-///   greeting ends with a [`Summary`] from each side, and the receiver of a snapshot begins with
-///   [`SnapshotAnswer::Base`]
-/// - 6: [`PeerCall::Report`], which replaces `Build`, `Health`, `Obstacles` and `Details`
+/// The latest message set that this build supports. All sets use [`WIRE_FORMAT`]. A peer closes a connection on which it
+/// receives an unknown message, so a message of a later set may only be sent to peers that announce that set.
 pub const NEWEST_MESSAGES: u8 = 6;
+/// The oldest message set that this build supports, which is that of version 0.6.
+pub const OLDEST_MESSAGES: u8 = 6;
 /// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
 /// rejection.
 pub const GREETING_FORMAT: u8 = 1;
@@ -60,6 +51,10 @@ pub type TransferResponse = openraft::raft::TransferLeaderResponse<TypeConfig>;
 pub type SnapshotResponse = openraft::raft::SnapshotResponse<TypeConfig>;
 /// The error that openraft gets for a failed request.
 pub type RpcError = RPCError<TypeConfig>;
+
+/// The content of a variant that is no longer sent. The variant only keeps the positions of those after it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Removed {}
 
 /// The purpose of a connection, as stated in its greeting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,7 +101,7 @@ pub enum Welcome {
 /// The reason for rejecting a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
-    /// The greeting is malformed.
+    /// The greeting is malformed, or its message set is too old.
     #[error("invalid peer greeting")]
     NoPeer,
     /// The nodes belong to different clusters.
@@ -124,11 +119,9 @@ pub enum Rejection {
     /// Too many connections.
     #[error("it has too many connections")]
     Full,
-    /// The caller's log lacks entries that the caller had acknowledged. Only version 0.4 and older send this. Those
-    /// versions remember a rollback by node id, and keep sending this even after the right disk is back, so it proves
-    /// nothing about the caller's current disk.
-    #[error("this node's disk was rolled back and lacks entries that it had acknowledged; replace this node")]
-    WentBack,
+    /// Keeps a position that released versions still decode.
+    #[error("unknown reason")]
+    WentBack(Removed),
 }
 
 /// A request to a peer that is not part of Raft. New variants must be added at the end.
@@ -155,28 +148,19 @@ pub enum PeerCall {
         /// The node's name and addresses.
         member: Member,
     },
-    /// Requests the highest log id that the caller acknowledged while the receiver was its leader. Response:
-    /// [`PeerReply::Acknowledged`].
-    Acknowledged,
+    Acknowledged(Removed),
     /// Requests the receiver's status. Response: [`PeerReply::Status`].
     Status,
     /// To the leader: change the members. Response: [`PeerReply::Done`].
     Members(MembersCall),
-    /// Requests the receiver's build. Response: [`PeerReply::Build`]. Only sent to peers that support this call
-    /// ([`NEWEST_MESSAGES`]).
-    Build,
-    /// Requests the receiver's health. Response: [`PeerReply::Health`]. Only sent to peers that support this call
-    /// ([`NEWEST_MESSAGES`]).
-    Health,
-    /// Requests the receiver's obstacles, such as failed name lookups or a lack of disk space. Response:
-    /// [`PeerReply::Obstacles`]. Only sent to peers that support this call ([`NEWEST_MESSAGES`]).
-    Obstacles,
+    Build(Removed),
+    Health(Removed),
+    Obstacles(Removed),
     /// Compares the caller's history with the receiver's. Response: [`PeerReply::Compared`].
     Compare(Box<Summary>),
     /// Asks whether the receiver's history passes through this position. Response: [`PeerReply::Includes`].
     Includes(Box<AppliedPosition>),
-    /// Requests the receiver's load, machine and certificate status. Response: [`PeerReply::Details`].
-    Details,
+    Details(Removed),
     /// Requests the receiver's report about itself. Response: [`PeerReply::Report`].
     Report,
 }
@@ -190,7 +174,7 @@ pub enum MembersCall {
     Remove(u64),
     /// Transfers leadership to a voter.
     Transfer(u64),
-    /// Changes the given addresses of a member. Only sent to peers that support this call ([`NEWEST_MESSAGES`]).
+    /// Changes the given addresses of a member.
     Update {
         /// The member's id.
         node: u64,
@@ -207,16 +191,16 @@ impl fmt::Debug for PeerCall {
             PeerCall::Propose { intents } => write!(f, "Propose({} intents)", intents.len()),
             PeerCall::ReadIndex { followed_leader } => write!(f, "ReadIndex(followed_leader {followed_leader})"),
             PeerCall::Join { node, member, .. } => write!(f, "Join(node {node}, {member})"),
-            PeerCall::Acknowledged => f.write_str("Acknowledged"),
             PeerCall::Status => f.write_str("Status"),
             PeerCall::Members(call) => write!(f, "{call:?}"),
-            PeerCall::Build => f.write_str("Build"),
-            PeerCall::Details => f.write_str("Details"),
             PeerCall::Report => f.write_str("Report"),
-            PeerCall::Obstacles => f.write_str("Obstacles"),
             PeerCall::Compare(summary) => write!(f, "Compare(record {})", summary.applied.seq),
             PeerCall::Includes(applied) => write!(f, "Includes(record {})", applied.seq),
-            PeerCall::Health => f.write_str("Health"),
+            PeerCall::Acknowledged(removed)
+            | PeerCall::Build(removed)
+            | PeerCall::Health(removed)
+            | PeerCall::Obstacles(removed)
+            | PeerCall::Details(removed) => match *removed {},
         }
     }
 }
@@ -241,9 +225,7 @@ pub enum PeerReply {
         /// All members, including the caller.
         members: BTreeMap<u64, Member>,
     },
-    /// The last entry that the caller acknowledged to the peer; `None` if the peer has not been its leader since
-    /// starting.
-    Acknowledged(Option<Acknowledgement>),
+    Acknowledged(Removed),
     /// The peer's status.
     Status(PeerStatus),
     /// The peer is overloaded; nothing was done.
@@ -254,18 +236,14 @@ pub enum PeerReply {
     Done,
     /// The outcome is unknown, because the peer lost leadership in the meantime.
     Unclear,
-    /// The peer's build.
-    Build(Build),
-    /// The peer's health.
-    Health(Health),
-    /// The peer's obstacles.
-    Obstacles(Obstacles),
+    Build(Removed),
+    Health(Removed),
+    Obstacles(Removed),
     /// The peer's summary.
     Compared(Box<Summary>),
     /// True if the peer's history is known to pass through the position.
     Includes(bool),
-    /// The peer's load, machine and certificate status.
-    Details(Details),
+    Details(Removed),
     /// The peer's report about itself.
     Report(#[serde(with = "json")] Box<NodeReport>),
 }
@@ -345,13 +323,8 @@ pub enum RequestBody {
 impl RequestBody {
     /// Returns true if the request is allowed between nodes whose histories conflict.
     pub(super) const fn is_diagnostic(&self) -> bool {
-        use PeerCall::{Acknowledged, Build, Compare, Details, Health, Includes, Obstacles, Report, Status};
-        matches!(
-            self,
-            RequestBody::Call(
-                Acknowledged | Build | Compare(_) | Details | Health | Includes(_) | Obstacles | Report | Status
-            )
-        )
+        use PeerCall::{Compare, Includes, Report, Status};
+        matches!(self, RequestBody::Call(Compare(_) | Includes(_) | Report | Status))
     }
 }
 
@@ -444,7 +417,7 @@ pub struct FileHead {
 /// The receiver's messages on a snapshot connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotAnswer {
-    /// The snapshot is still being received or installed. Versions 0.1 and 0.2 only send this while installing.
+    /// The snapshot is still being received or installed.
     Working,
     /// The snapshot was installed.
     Installed(#[serde(with = "encoding")] SnapshotResponse),

@@ -18,7 +18,6 @@ mod blockage;
 mod calls;
 pub(crate) mod client;
 mod commit_notices;
-mod compat;
 mod connect;
 mod connection_limit;
 pub(crate) mod framing;

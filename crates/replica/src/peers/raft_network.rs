@@ -79,7 +79,7 @@ impl Endpoints {
             | LinkError::TooLong(_)
             | LinkError::Rejected(_)
             | LinkError::Paused
-            | LinkError::OlderBuild
+            | LinkError::TooOld(_)
             | LinkError::Conflict(_)
             | LinkError::OwnConflict(_)
             | LinkError::Replaced

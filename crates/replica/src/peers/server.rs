@@ -18,7 +18,7 @@ use super::connection_limit::ConnectionLimit;
 use super::framing::{Channel, Link, LinkError};
 use super::handlers::{serve_appends, serve_calls};
 use super::history::Greeting;
-use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejection, WIRE_FORMAT, Welcome};
+use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, OLDEST_MESSAGES, Purpose, Rejection, Welcome};
 use super::snapshot_receive::{SnapshotReceiver, TransferLock, remove_unfinished};
 use super::snapshot_send::SNAPSHOT_STALL;
 use super::{HandlerError, RequestHandler};
@@ -153,7 +153,9 @@ async fn handle_connection<I: RequestHandler>(
         _ = stop.wait_for(|&stop| stop) => {}
         ended = connection => match ended {
             Ok(()) | Err(LinkError::Closed) => {}
-            Err(LinkError::Rejected(_) | LinkError::Conflict(_) | LinkError::OwnConflict(_)) if !state.may_log_rejection() => {}
+            Err(LinkError::Rejected(_) | LinkError::Conflict(_) | LinkError::OwnConflict(_) | LinkError::TooOld(_))
+                if !state.may_log_rejection() => {}
+            Err(error @ LinkError::TooOld(_)) => tracing::error!("{error}"),
             Err(error) => tracing::info!(%from, %error, "a peer's connection ended"),
         },
     }
@@ -203,16 +205,18 @@ async fn greet<I: RequestHandler>(
     let hello: Hello = link.reader.read(GREETING_FORMAT).await?.ok_or(LinkError::Closed)?;
 
     let permit = match state.check(&hello, certificate.as_ref()) {
+        Ok(_) if hello.newest < OLDEST_MESSAGES => {
+            // Such a peer cannot decode a more precise reason.
+            reject(&mut link, Rejection::NoPeer).await?;
+            return Err(LinkError::TooOld(hello.node));
+        }
         Ok(permit) => permit,
-        Err(rejected) => {
-            link.writer.send(GREETING_FORMAT, &Welcome::No(rejected.clone())).await?;
-            link.writer.close().await?;
-            return Err(LinkError::Rejected(rejected));
+        Err(rejection) => {
+            reject(&mut link, rejection.clone()).await?;
+            return Err(LinkError::Rejected(rejection));
         }
     };
-
-    link.messages = hello.newest.min(NEWEST_MESSAGES);
-    link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: link.messages }).await?;
+    link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: hello.newest.min(NEWEST_MESSAGES) }).await?;
 
     if hello.purpose != Purpose::Join {
         let history = state.peers.history();
@@ -222,6 +226,11 @@ async fn greet<I: RequestHandler>(
         link.trust(&state.peers.count(hello.node));
     }
     Ok((link, hello, permit))
+}
+
+async fn reject(link: &mut Link, rejection: Rejection) -> Result<(), LinkError> {
+    link.writer.send(GREETING_FORMAT, &Welcome::No(rejection)).await?;
+    link.writer.close().await
 }
 
 /// Performs the TLS handshake, if TLS is used, and returns the channel with the name in the peer's certificate.
@@ -251,7 +260,7 @@ impl<I: RequestHandler> ServerState<I> {
     /// Checks that a greeting is meant for this node and comes from a legitimate peer, and takes a connection permit.
     fn check(&self, hello: &Hello, certificate: Option<&PeerName>) -> Result<OwnedSemaphorePermit, Rejection> {
         let local = self.peers.local();
-        if hello.magic != MAGIC || hello.newest < WIRE_FORMAT {
+        if hello.magic != MAGIC {
             return Err(Rejection::NoPeer);
         }
 

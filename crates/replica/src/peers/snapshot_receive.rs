@@ -19,7 +19,7 @@ use tokio::time::{interval, timeout};
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
 use super::snapshot_progress::SnapshotProgress;
-use super::snapshot_send::{CHUNK_BYTES, DELTA_MESSAGES, MAX_QUEUED_CHUNKS, total_bytes};
+use super::snapshot_send::{CHUNK_BYTES, MAX_QUEUED_CHUNKS, total_bytes};
 use super::{HandlerError, RequestHandler};
 use crate::host;
 use crate::types::{DeltaBase, SnapshotFiles, remove_snapshot};
@@ -107,9 +107,7 @@ impl SnapshotReceiver<'_> {
         let _transfer = self.progress.begin();
 
         let base = handler.delta_base();
-        if link.messages >= DELTA_MESSAGES {
-            link.writer.send(WIRE_FORMAT, &SnapshotAnswer::Base(base)).await?;
-        }
+        link.writer.send(WIRE_FORMAT, &SnapshotAnswer::Base(base)).await?;
 
         let received = async {
             host::select! {

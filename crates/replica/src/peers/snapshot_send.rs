@@ -1,8 +1,7 @@
 //! Sends snapshots in chunks over a dedicated connection: only what the peer lacks if it has data, and otherwise all
 //! files. The transfer has no overall time limit, but fails if it stalls.
 //!
-//! The peer first sends its base, and gets a delta (see `apply::delta`). Peers with an older message set send no base,
-//! and always get all files.
+//! The peer first sends its base, and gets a delta (see `apply::delta`).
 
 use std::fs::{self, File};
 use std::future::poll_fn;
@@ -24,14 +23,10 @@ use super::messages::{
 use crate::host;
 use crate::types::{DeltaBase, DeltaSource, Disk, SnapshotFiles};
 
-/// The oldest message set that has incremental snapshots.
-pub(super) const DELTA_MESSAGES: u8 = 5;
 /// Maximum number of chunks that wait between the connection and the thread that reads or writes the database.
 pub(super) const MAX_QUEUED_CHUNKS: usize = 4;
 /// Space that a snapshot leaves free on the receiver. A small disk keeps a sixteenth of its size instead.
 const MIN_FREE_BYTES: u64 = 64 << 20;
-/// Time to wait for an older peer to report its free space.
-const FREE_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum size of a file chunk in one frame.
 pub(crate) const CHUNK_BYTES: usize = 512 << 10;
 /// A transfer fails if it makes no progress for this long.
@@ -56,9 +51,6 @@ pub(crate) enum SendError {
     /// The peer rejected the snapshot.
     #[error("the peer rejected the snapshot: {0}")]
     Refused(String),
-    /// The snapshot does not fit on the peer's disk.
-    #[error(transparent)]
-    NoRoom(std::io::Error),
     /// See [`Peers::cancel_snapshots`].
     #[error("the transfer was cancelled to free disk space on the sender")]
     Cancelled,
@@ -76,7 +68,7 @@ impl Peers {
         let dir = &snapshot.dir;
         let listed = dir.clone();
         let files = host::file_io(move || list_files(&listed)).await.map_err(SendError::Files)?;
-        let Link { mut reader, writer, messages } =
+        let Link { mut reader, writer } =
             peer.connect(self.local().clone(), Purpose::Snapshot).await.map_err(SendError::Connect)?;
 
         // The peer will need the log entries that follow the snapshot. Purges of the log try to keep them for as long
@@ -85,13 +77,7 @@ impl Peers {
         let in_flight = Arc::new(last.map_or(0, |last| last.index));
         *peer.snapshot_in_flight.lock() = Arc::downgrade(&in_flight);
 
-        let base = if messages >= DELTA_MESSAGES {
-            read_base(&mut reader).await?
-        } else {
-            self.check_room_of_old_version(peer.node, &files).await?;
-            None
-        };
-
+        let base = read_base(&mut reader).await?;
         let progress = Notify::new();
         let mut sender = PartSender { writer, progress: &progress };
         let sending = async {
@@ -125,13 +111,6 @@ impl Peers {
             peer.rollback_guard.lock().record_stored(&vote, last);
         }
         Ok(response)
-    }
-
-    /// Checks that the snapshot fits on the peer's disk. Version 0.4 and older do not check that themselves.
-    async fn check_room_of_old_version(&self, node: u64, files: &[FileHead]) -> Result<(), SendError> {
-        let report = self.report(node, Instant::now() + FREE_SPACE_TIMEOUT).await;
-        let Some(disk) = report.and_then(|report| report.disk) else { return Ok(()) };
-        check_space(disk, total_bytes(files)).map_err(SendError::NoRoom)
     }
 }
 

@@ -135,7 +135,7 @@ fn snapshots_are_sent_as_released() {
 fn calls_name_leaders_as_released() {
     check(&ResponseBody::Pong(Some(LEADER)), "00 01 07 02");
     check(&PeerCall::ReadIndex { followed_leader: LEADER }, "01 07 02");
-    check(&PeerReply::Acknowledged(Some(Acknowledgement { leader: LEADER, last: LOG_ID })), "04 01 07 02 LOG_ID");
+    check(&Acknowledgement { leader: LEADER, last: LOG_ID }, "07 02 LOG_ID");
 }
 
 #[test]
@@ -149,13 +149,12 @@ fn an_empty_set_of_voters_is_malformed() {
 }
 
 #[test]
-fn the_parts_of_a_report_are_sent_as_released() {
+fn the_variants_after_removed_ones_keep_their_positions() {
+    check(&PeerCall::Status, "04");
+    check(&PeerCall::Report, "0c");
+    check(&PeerReply::Includes(true), "0e 01");
     let status = format!("05 09 {} 00 08", "00 ".repeat(32));
     check(&PeerReply::Status(full_report().status), &status);
-    check(&PeerReply::Build(full_report().into()), "0a 01 76 09 07 01 01 02");
-    check(&PeerReply::Health(full_report().into()), "0b 01 01 03 01 00 05 02 00 01 01 66 01 03 01 65 01 04 06");
-    check(&PeerReply::Obstacles(full_report().into()), "0c 01 01 01 68 01 65 01 01 03 08 01 00 01 01");
-    check(&PeerReply::Details(full_report().into()), "0f 01 01 01 6d 07 00 01 01 65");
 }
 
 #[test]

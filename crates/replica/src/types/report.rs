@@ -1,7 +1,7 @@
 //! The report that each node gives its peers about itself.
 //!
-//! A report is sent as JSON, so [`NodeReport`] and [`CertificateStatus`] can gain fields, but none may be renamed. The
-//! other types cannot change at all, because `peers::compat` also sends most of them without field names.
+//! A report is sent as JSON, so its types can gain fields with a default, but none may be renamed. [`PeerStatus`] cannot
+//! change at all, because it is also sent without field names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub struct NodeReport {
     /// True if the node has no `backup_folder`, and therefore never makes scheduled backups.
     pub lacks_backup_folder: bool,
 
-    /// The node's position and clock, which every version reports.
+    /// The node's position and clock.
     pub status: PeerStatus,
     /// True if a majority confirms the node's leader, entries are being committed, and the node is not busy.
     pub takes_writes: Option<bool>,

@@ -178,8 +178,8 @@ impl PendingBatch {
                     return Some(Item::Forwarded(intents, forwarder));
                 }
 
-                // Nodes older than 0.3 forward intents that should have been rejected. Drop only those intents, so that
-                // a login in the same batch still succeeds.
+                // A follower may not know yet that cluster time must be set. Drop only the intents that depend on it, so
+                // that a login in the same batch still succeeds.
                 let count = intents.len();
                 intents.retain(|intent| !is_rejected(intent));
                 match intents.len() {

@@ -39,10 +39,6 @@ impl LocalData for Data {
         history(&shared, has_entries, &newest)
     }
 
-    fn requires_summaries(&self) -> bool {
-        self.shared.upgrade().is_some_and(|shared| shared.published.newest().state.rules.requires_history_summaries())
-    }
-
     fn summarize(&self, theirs: Option<Summary>) -> BoxFuture<'_, Option<Summary>> {
         Box::pin(async move {
             let shared = self.shared.upgrade()?;
@@ -50,21 +46,8 @@ impl LocalData for Data {
             let end = self.log.end()?;
             let leads = end.elected == Some(shared.node);
 
-            // A peer with version 0.5 remembers a conflict until this node's run number changes. Winning an election or
-            // installing a snapshot can end a conflict, so the term and the snapshot's index are mixed into the number.
-            // The index goes into the upper half, so that the two do not cancel out.
-            let mut run = match end.vote {
-                Some(vote) if leads => self.run.wrapping_add(vote.leader_id.term),
-                Some(_) | None => self.run,
-            };
-            if let Some(snapshot) = shared.storage.snapshots.installed()
-                && Some(snapshot) <= index(applied.log)
-            {
-                run ^= snapshot.rotate_left(u32::BITS);
-            }
-
             let mut own = Summary {
-                run,
+                run: self.run,
                 applied,
                 vote: end.vote,
                 last_log: end.last,

@@ -56,7 +56,7 @@ pub(crate) fn may_elect(shared: &Shared, last_log: Option<LogId>) -> bool {
 
 /// Returns false if one of the leader's entries contradicts what this node has applied, and then exchanges no Raft
 /// messages with that leader for a few seconds. Without this check, openraft would skip or replace the applied entries.
-/// The greeting detects the conflict earlier, unless the leader runs an older version.
+/// The comparison of summaries usually detects the conflict earlier.
 pub(crate) fn accepts_entries(
     shared: &Shared,
     log: &LogHandle,

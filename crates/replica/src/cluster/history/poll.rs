@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::local;
 use crate::node::shared::Shared;
-use crate::peers::history::{Conflict, SUMMARY_MESSAGES, Summary};
+use crate::peers::history::Summary;
 use crate::peers::messages::{PeerCall, PeerReply};
 
 /// Pause between two rounds of comparisons.
@@ -51,32 +51,9 @@ async fn compare(shared: &Arc<Shared>, node: u64) -> Option<Summary> {
     let deadline = Instant::now() + TIMEOUT;
 
     let reply = shared.peers.call(node, PeerCall::Compare(Box::new(own)), deadline).await;
-    if let Ok(PeerReply::Compared(theirs)) = reply {
-        check.finish_comparison(node, &theirs).await;
-        return Some(*theirs);
-    }
-
-    if shared.peers.messages(node).is_some_and(|messages| messages < SUMMARY_MESSAGES) {
-        compare_with_old_version(shared, node, deadline).await;
-    }
-    None
-}
-
-/// Collects the evidence that a peer with version 0.4 or older can give.
-async fn compare_with_old_version(shared: &Arc<Shared>, node: u64, deadline: Instant) {
-    let check = shared.peers.history();
-    if let Ok(PeerReply::Acknowledged(Some(entry))) = shared.peers.call(node, PeerCall::Acknowledged, deadline).await
-        && let Some(own) = check.summary(node, None).await
-        && check.check_own_log(node, &own, &entry).is_err()
-    {
-        return;
-    }
-
-    let Some(status) = shared.peer_reports.get(node).map(|last| last.report.status) else { return };
-    let record = local::read_journal(shared, move |shared| shared.storage.journal.get(status.applied_seq)).await;
-    if matches!(record, Some(Ok(Some(record))) if record.digest != status.digest) {
-        check.suspend(node, Conflict::Diverged);
-    }
+    let Ok(PeerReply::Compared(theirs)) = reply else { return None };
+    check.finish_comparison(node, &theirs).await;
+    Some(*theirs)
 }
 
 /// Returns a majority of the voters that share a history which conflicts with this node's, if there is one.

@@ -1,6 +1,6 @@
 //! Checks that the cluster can commit writes. Peers respond to pings from memory even if their disks hang, so only a
 //! log entry proves that a write would succeed. An idle leader therefore writes a blank entry every second, which
-//! produces no record and is understood by every release.
+//! produces no record.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -89,11 +89,9 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
         let is_pending = log.last().is_some_and(|last| last.index > index);
         let is_idle = last_progress.elapsed() >= PROBE_INTERVAL;
 
-        // An idle node only expects an entry if its leader writes blank ones. Versions up to 0.2 do not, and can be
-        // recognized because their reports lack `takes_writes`.
-        let leader = shared.leadership.borrow().leader;
-        let probes = |leader| leader == shared.node || shared.peer_reports.current(leader).takes_writes.is_some();
-        shared.commits.set_waiting(index, is_pending || (is_idle && leader.is_some_and(probes)));
+        // An idle node expects a blank entry from its leader.
+        let has_leader = shared.leadership.borrow().leader.is_some();
+        shared.commits.set_waiting(index, is_pending || (is_idle && has_leader));
 
         if is_idle && is_pending {
             // The commit may depend on a follower that is waiting for a snapshot.

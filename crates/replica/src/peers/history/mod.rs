@@ -2,7 +2,7 @@
 //!
 //! A *history* is the sequence of log entries that a node has applied, and of the journal records that they produced.
 //! The type `History` describes its beginning (the *bootstrap mark*, a digest of the first record) and the voters, and
-//! a `Summary` describes its end. Which of them a peer sends depends on its message set.
+//! a `Summary` describes its end.
 //!
 //! Raft assumes that a node never loses what it has stored, and that log entries with the same id have the same
 //! content. A copied or rolled-back disk breaks both assumptions. Peers therefore exchange a [`History`] and a
@@ -26,9 +26,7 @@
 //! Once a process has caught up with a leader that a majority confirms, an old acknowledgement no longer stops it.
 //! Otherwise a single returning node could stop a majority that has already continued.
 //!
-//! Versions up to 0.3 send no mark, and are accepted until the cluster adopts rules version 8. Versions up to 0.4 send
-//! no summary, and are accepted until rules version 9. A node that crashes before its first flush after joining has not
-//! stored its mark, and cannot notice a second bootstrap.
+//! A node that crashes before its first flush after joining has not stored its mark, and cannot notice a second bootstrap.
 
 mod founding;
 mod summary;
@@ -50,10 +48,6 @@ use tokio::time::Instant;
 use super::framing::{Link, LinkError};
 use super::messages::{Acknowledgement, LogId, WIRE_FORMAT};
 
-/// The oldest message set that contains [`History`].
-const HISTORY_MESSAGES: u8 = 4;
-/// The oldest message set that contains [`Summary`].
-pub(crate) const SUMMARY_MESSAGES: u8 = 5;
 /// How long a suspended peer gets no Raft messages. This is longer than the time between two comparisons.
 const SUSPEND_FOR: Duration = Duration::from_secs(3);
 /// How long a suspended peer is listed. This leaves time to find the conflict again after the suspension.
@@ -77,12 +71,6 @@ pub enum Conflict {
     /// The node has lost membership changes, and may have committed writes on its own since.
     #[error("its data is an old copy from when it was the only voter")]
     RolledBack,
-    /// The node cannot present a bootstrap mark.
-    #[error("it runs version 0.3 or older, and the cluster has adopted rules version 8")]
-    Unmarked,
-    /// The node cannot present a summary.
-    #[error("it runs version 0.4 or older, and the cluster has adopted rules version 9")]
-    Downgraded,
     /// The node's log ends before an entry that it has acknowledged.
     #[error("its disk was rolled back, and lacks entries that it had acknowledged")]
     LostEntries,
@@ -94,9 +82,6 @@ pub enum Conflict {
 /// This node's data, as far as the check needs it.
 pub(crate) trait LocalData: Send + Sync {
     fn history(&self) -> History;
-
-    /// Returns true if every member runs a version that sends a [`Summary`].
-    fn requires_summaries(&self) -> bool;
 
     /// Returns a summary, or `None` during shutdown. Its `diverged_from` is set if this data conflicts with `theirs`.
     fn summarize(&self, theirs: Option<Summary>) -> BoxFuture<'_, Option<Summary>>;
@@ -120,7 +105,7 @@ enum Scope {
     Connection,
     /// The time until both nodes have compared their data again, and neither has found a difference.
     Comparison,
-    /// The next [`SUSPEND_FOR`]. Older versions do not identify their process.
+    /// The next [`SUSPEND_FOR`].
     Suspension,
 }
 
@@ -251,7 +236,7 @@ impl HistoryCheck {
     }
 
     /// Stops this node if its log lacks an entry that it had acknowledged to `peer` before `own` was taken.
-    pub(crate) fn check_own_log(&self, peer: u64, own: &Summary, entry: &Acknowledgement) -> Result<(), LinkError> {
+    fn check_own_log(&self, peer: u64, own: &Summary, entry: &Acknowledgement) -> Result<(), LinkError> {
         if !own.has_lost(entry) {
             return Ok(());
         }
@@ -273,15 +258,10 @@ impl HistoryCheck {
     /// side enforces it, so the check costs no round trip.
     pub(super) async fn as_client(&self, link: &mut Link, greeting: &Greeting) -> Result<(), LinkError> {
         let Greeting { node, peer, .. } = *greeting;
-        if link.messages >= HISTORY_MESSAGES {
-            let theirs: History = link.reader.expect().await?;
-            let own = self.own();
-            link.writer.send(WIRE_FORMAT, &own).await?;
-            self.check_founding(node, peer, [&greeting.before, &theirs, &own])?;
-        }
-        if link.messages < SUMMARY_MESSAGES {
-            return self.check_old_version(peer, link.messages);
-        }
+        let theirs: History = link.reader.expect().await?;
+        let own = self.own();
+        link.writer.send(WIRE_FORMAT, &own).await?;
+        self.check_founding(node, peer, [&greeting.before, &theirs, &own])?;
 
         let Some(theirs) = link.reader.expect::<Option<Summary>>().await? else {
             return link.writer.send(WIRE_FORMAT, &None::<Summary>).await;
@@ -297,19 +277,11 @@ impl HistoryCheck {
     /// Runs the check on the accepting side, after it has sent its welcome.
     pub(super) async fn as_server(&self, link: &mut Link, greeting: &Greeting) -> Result<(), LinkError> {
         let Greeting { node, peer, .. } = *greeting;
-        if link.messages >= HISTORY_MESSAGES {
-            link.writer.feed(WIRE_FORMAT, &greeting.before).await?;
-            if link.messages >= SUMMARY_MESSAGES {
-                link.writer.feed(WIRE_FORMAT, &self.summary(peer, greeting.acknowledged.clone()).await).await?;
-            }
-            link.writer.flush().await?;
+        link.writer.feed(WIRE_FORMAT, &greeting.before).await?;
+        link.writer.send(WIRE_FORMAT, &self.summary(peer, greeting.acknowledged.clone()).await).await?;
 
-            let theirs: History = link.reader.expect().await?;
-            self.check_founding(node, peer, [&greeting.before, &theirs, &self.own()])?;
-        }
-        if link.messages < SUMMARY_MESSAGES {
-            return self.check_old_version(peer, link.messages);
-        }
+        let theirs: History = link.reader.expect().await?;
+        self.check_founding(node, peer, [&greeting.before, &theirs, &self.own()])?;
 
         let Some(theirs) = link.reader.expect::<Option<Summary>>().await? else { return Ok(()) };
         let own = self.finish_comparison(peer, &theirs).await;
@@ -326,21 +298,6 @@ impl HistoryCheck {
         if greeting.acknowledged.as_ref().is_some_and(|entry| theirs.has_lost(entry)) {
             return self.reject(greeting.peer, Conflict::LostEntries);
         }
-        Ok(())
-    }
-
-    /// Accepts a peer that is too old to send a summary, unless the cluster's rules version forbids that.
-    fn check_old_version(&self, peer: u64, messages: u8) -> Result<(), LinkError> {
-        if messages < HISTORY_MESSAGES && self.own().is_strict {
-            return self.reject(peer, Conflict::Unmarked);
-        }
-        if self.data.get().is_some_and(|data| data.requires_summaries()) {
-            return self.reject(peer, Conflict::Downgraded);
-        }
-
-        // Forget the peer's verdict, unless it is a suspension: an old version's greeting cannot show that its cause is
-        // gone.
-        self.verdicts.lock().retain(|&node, verdict| node != peer || verdict.scope == Scope::Suspension);
         Ok(())
     }
 

@@ -50,8 +50,7 @@ pub(crate) fn index(log: Option<LogId>) -> Option<u64> {
 /// A node's description of its data for one peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// A random number that identifies the sender's process, its last snapshot and, while it leads, its term. Each of
-    /// these can end a conflict, and version 0.5 keeps its verdict until this number changes.
+    /// A random number that identifies the sender's process.
     pub run: u64,
     pub applied: AppliedPosition,
     /// The sender's vote, which was read after `applied`.

@@ -67,16 +67,12 @@ fn a_promotion_during_the_greeting_is_not_a_conflict() {
     assert_eq!(HistoryCheck::default().check_founding(1, 2, [&alone(5), &follower(7), &follower(7)]), Ok(()));
 }
 
-/// Data under the given rules version.
-struct UnderRules(u32);
+/// The data of a [`member`].
+struct Data;
 
-impl LocalData for UnderRules {
+impl LocalData for Data {
     fn history(&self) -> History {
-        History { is_strict: self.0 >= 8, ..member() }
-    }
-
-    fn requires_summaries(&self) -> bool {
-        self.0 >= 9
+        member()
     }
 
     fn summarize(&self, _theirs: Option<Summary>) -> BoxFuture<'_, Option<Summary>> {
@@ -88,30 +84,20 @@ impl LocalData for UnderRules {
     }
 }
 
-#[test]
-fn an_old_peer_is_accepted_until_the_rules_require_newer_messages() {
-    for (rules, messages, expected) in
-        [(7, 3, Ok(())), (8, 3, Err(Conflict::Unmarked)), (8, 4, Ok(())), (9, 4, Err(Conflict::Downgraded))]
-    {
-        let check = HistoryCheck::default();
-        check.set_data(UnderRules(rules));
-        assert_eq!(check.check_old_version(3, messages), expected.map_err(LinkError::Conflict));
-    }
-}
-
-#[test]
-fn a_rejected_member_is_listed_until_it_is_accepted() {
+#[tokio::test]
+async fn a_rejected_member_is_listed_until_it_is_accepted() {
     let check = HistoryCheck::default();
+    check.set_data(Data);
     assert!(check.reject(3, Conflict::Emptied).is_err());
     assert_eq!(check.rejected(|_| true), [(3, Conflict::Emptied)].into());
-    assert_eq!(check.check_old_version(3, 4), Ok(()));
+    check.compare(3, &Summary::default()).await.expect("a summary");
     assert_eq!(check.rejected(|_| true), BTreeMap::new());
 }
 
 #[tokio::test]
 async fn a_divergence_is_not_repeated_and_lasts_until_a_response_shows_none() {
     let check = HistoryCheck::default();
-    check.set_data(UnderRules(9));
+    check.set_data(Data);
     let peer = |diverged_from| Summary { run: 7, diverged_from, ..Summary::default() };
 
     check.finish_comparison(3, &peer(Some(99))).await.expect("a summary");
@@ -131,7 +117,7 @@ async fn a_divergence_is_not_repeated_and_lasts_until_a_response_shows_none() {
 #[tokio::test]
 async fn an_outvoted_node_reports_the_conflict_in_requests_and_responses() {
     let check = HistoryCheck::default();
-    check.set_data(UnderRules(9));
+    check.set_data(Data);
     check.mark_outvoted([(3, 7)].into());
 
     let peer = Summary { run: 7, ..Summary::default() };

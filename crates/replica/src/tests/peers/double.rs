@@ -11,15 +11,18 @@ use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use quartermaster_system::identity::{ClusterCa, NodeIdentity, peer_client, peer_server};
 use tempfile::TempDir;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::host;
+use crate::peers::framing::Link;
+use crate::peers::history::{History, Summary};
 use crate::peers::messages::{
-    AppendRequest, AppendResult, LeaderId, LogId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
-    TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
+    AppendRequest, AppendResult, GREETING_FORMAT, Hello, LeaderId, LogId, MAGIC, NEWEST_MESSAGES, PeerCall, PeerReply,
+    Purpose, SnapshotMeta, SnapshotResponse, TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
+    WIRE_FORMAT, Welcome,
 };
 use crate::peers::{HandlerError, LocalNode, Peers, RequestHandler, Security, ServeOptions, Timeouts, serve};
 use crate::types::{Member, PeerStatus, SnapshotFiles};
@@ -182,7 +185,6 @@ impl RequestHandler for Double {
             }
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
-            PeerCall::Acknowledged => PeerReply::Acknowledged(None),
             PeerCall::Status => PeerReply::Status(PeerStatus { applied_seq: 1, ..PeerStatus::default() }),
             _ => PeerReply::Busy,
         }
@@ -207,6 +209,28 @@ impl Endpoint {
 
     pub(super) async fn start_at(local: LocalNode, address: SocketAddr) -> Self {
         Self::begin(local, address, Timeouts::default()).await
+    }
+
+    /// Connects as node 1 with this message set, and returns the endpoint's first frame.
+    pub(super) async fn say_hello(&self, newest: u8, purpose: Purpose) -> (Link, Welcome) {
+        let mut link = Link::new(Box::new(TcpStream::connect(self.address).await.expect("a connection")));
+        let hello = Hello { magic: MAGIC, newest, cluster: CLUSTER.to_owned(), node: 1, target: self.node, purpose };
+        link.writer.send(GREETING_FORMAT, &hello).await.expect("sent");
+        let welcome = link.reader.read(GREETING_FORMAT).await.expect("read").expect("an answer");
+        (link, welcome)
+    }
+
+    /// Connects as node 1, and completes the greeting without any history.
+    pub(super) async fn greeted(&self, purpose: Purpose) -> Link {
+        let (mut link, welcome) = self.say_hello(NEWEST_MESSAGES, purpose).await;
+        assert_eq!(welcome, Welcome::Accepted { format: NEWEST_MESSAGES });
+        if purpose != Purpose::Join {
+            link.reader.expect::<History>().await.expect("a history");
+            link.reader.expect::<Option<Summary>>().await.expect("a summary");
+            link.writer.send(WIRE_FORMAT, &History::default()).await.expect("sent");
+            link.writer.send(WIRE_FORMAT, &None::<Summary>).await.expect("sent");
+        }
+        link
     }
 
     /// Starts an endpoint with short timeouts.

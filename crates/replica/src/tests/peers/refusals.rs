@@ -10,8 +10,8 @@ use tokio::net::TcpStream;
 use super::double::{CLUSTER, Endpoint, Keys, plain, soon};
 use crate::peers::framing::{Link, LinkError, MAX_FRAME_BYTES, MAX_GREETING_BYTES};
 use crate::peers::messages::{
-    Append, AppendResponse, GREETING_FORMAT, Hello, MAGIC, PeerCall, PeerReply, Purpose, Request, Response,
-    SnapshotAnswer, SnapshotPart, WIRE_FORMAT, Welcome,
+    Append, AppendResponse, GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, PeerCall, PeerReply, Purpose, Rejection,
+    Request, Response, SnapshotAnswer, SnapshotPart, WIRE_FORMAT, Welcome,
 };
 use crate::peers::{CallError, LocalNode};
 
@@ -89,21 +89,14 @@ async fn a_tls_cluster_rejects_plaintext_connections() {
     two.stop().await;
 }
 
-async fn greeted(endpoint: &Endpoint, purpose: Purpose) -> Link {
-    let stream = TcpStream::connect(endpoint.address).await.expect("a connection");
-    let mut link = Link::new(Box::new(stream));
-    let hello = Hello {
-        magic: MAGIC,
-        newest: WIRE_FORMAT,
-        cluster: CLUSTER.to_owned(),
-        node: 1,
-        target: endpoint.node,
-        purpose,
-    };
-    link.writer.send(GREETING_FORMAT, &hello).await.expect("sent");
-    let welcome: Welcome = link.reader.read(GREETING_FORMAT).await.expect("read").expect("an answer");
-    assert_eq!(welcome, Welcome::Accepted { format: WIRE_FORMAT });
-    link
+#[tokio::test]
+async fn a_peer_is_only_refused_for_a_message_set_that_is_too_old() {
+    let two = Endpoint::start(plain(2)).await;
+    let accepted = Welcome::Accepted { format: 6 };
+    for (messages, expected) in [(5, Welcome::No(Rejection::NoPeer)), (6, accepted.clone()), (7, accepted)] {
+        assert_eq!(two.say_hello(messages, Purpose::Calls).await.1, expected, "message set {messages}");
+    }
+    two.stop().await;
 }
 
 /// Waits until the other side has closed.
@@ -147,7 +140,7 @@ async fn garbage_ends_its_connection_and_nothing_else() {
 async fn garbage_after_the_greeting_ends_its_connection_and_nothing_else() {
     let two = Endpoint::start(plain(2)).await;
     for purpose in [Purpose::Append, Purpose::Calls, Purpose::Snapshot, Purpose::Join] {
-        let mut link = greeted(&two, purpose).await;
+        let mut link = two.greeted(purpose).await;
         link.writer.send(7, &"nonsense").await.expect("sent");
         while let Ok(Some(_)) = link.reader.read::<SnapshotAnswer>(WIRE_FORMAT).await {}
     }
@@ -167,7 +160,7 @@ async fn a_frame_that_is_too_long_is_neither_sent_nor_awaited() {
     let mut stream = TcpStream::connect(two.address).await.expect("a connection");
     let hello = Hello {
         magic: MAGIC,
-        newest: WIRE_FORMAT,
+        newest: NEWEST_MESSAGES,
         cluster: CLUSTER.to_owned(),
         node: 1,
         target: 2,
@@ -196,7 +189,7 @@ async fn a_missing_greeting_times_out() {
 #[tokio::test]
 async fn stopping_closes_open_connections() {
     let two = Endpoint::start(plain(2)).await;
-    let mut link = greeted(&two, Purpose::Append).await;
+    let mut link = two.greeted(Purpose::Append).await;
     let stopped = tokio::time::timeout(Duration::from_secs(20), two.stop()).await;
     stopped.expect("a connection that stands does not hold it up");
     assert!(matches!(link.reader.expect::<AppendResponse>().await, Err(LinkError::Closed | LinkError::Io(_))));

@@ -1,4 +1,4 @@
-//! Tests of polling peers that support different message sets.
+//! Tests of polling a peer's report, and of the message sets that a peer may announce.
 
 use tokio::net::TcpListener;
 
@@ -10,7 +10,6 @@ use crate::peers::messages::{
     GREETING_FORMAT, Hello, PeerCall, PeerReply, Request, RequestBody, Response, ResponseBody, WIRE_FORMAT, Welcome,
 };
 use crate::tests::fixture::full_report;
-use crate::types::NodeReport;
 
 /// Serves one connection as a peer with the given message set, and collects the calls that arrive.
 async fn serve(listener: TcpListener, messages: u8, calls: &mut Vec<PeerCall>) -> Result<(), LinkError> {
@@ -18,64 +17,32 @@ async fn serve(listener: TcpListener, messages: u8, calls: &mut Vec<PeerCall>) -
     let mut link = Link::new(Box::new(stream));
     link.reader.read::<Hello>(GREETING_FORMAT).await?;
     link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: messages }).await?;
-    if messages >= 4 {
-        link.writer.send(WIRE_FORMAT, &History::default()).await?;
-        link.reader.expect::<History>().await?;
-    }
-    if messages >= 5 {
-        link.writer.send(WIRE_FORMAT, &None::<Summary>).await?;
-        link.reader.expect::<Option<Summary>>().await?;
-    }
+    link.writer.send(WIRE_FORMAT, &History::default()).await?;
+    link.reader.expect::<History>().await?;
+    link.writer.send(WIRE_FORMAT, &None::<Summary>).await?;
+    link.reader.expect::<Option<Summary>>().await?;
 
     loop {
         let Request { id, body: RequestBody::Call(call), .. } = link.reader.expect::<Request>().await? else {
             continue;
         };
-        let reply = match call {
-            PeerCall::Status => PeerReply::Status(full_report().status),
-            PeerCall::Build => PeerReply::Build(full_report().into()),
-            PeerCall::Health => PeerReply::Health(full_report().into()),
-            PeerCall::Obstacles => PeerReply::Obstacles(full_report().into()),
-            PeerCall::Details => PeerReply::Details(full_report().into()),
-            _ => PeerReply::Report(Box::new(full_report())),
-        };
+        let reply = PeerReply::Report(Box::new(full_report()));
         calls.push(call);
         link.writer.send(WIRE_FORMAT, &Response { id, body: ResponseBody::Reply(reply) }).await?;
     }
 }
 
-/// Returns the result of one poll, and the calls that it took.
-async fn poll(messages: u8) -> (NodeReport, Vec<PeerCall>) {
+#[tokio::test]
+async fn a_peer_before_version_0_6_is_not_called() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let peers = Peers::new(plain(1));
     peers.set_members(&[(2, member(listener.local_addr().expect("an address")))].into());
 
     let mut calls = Vec::new();
-    let report = tokio::select! {
-        report = peers.report(2, soon()) => report.expect("a report"),
-        ended = serve(listener, messages, &mut calls) => panic!("{ended:?}"),
-    };
-    (report, calls)
-}
-
-#[tokio::test]
-async fn a_current_peer_reports_everything_in_one_call() {
-    let (report, calls) = poll(6).await;
-    assert!(report.snapshot_transfer.is_some());
-    assert_eq!((report, calls), (full_report(), vec![PeerCall::Report]));
-}
-
-#[tokio::test]
-async fn an_older_peer_gets_only_the_calls_that_it_knows() {
-    let known = [PeerCall::Status, PeerCall::Build, PeerCall::Health, PeerCall::Obstacles, PeerCall::Details];
-    for messages in 1..=5_u8 {
-        let (report, calls) = poll(messages).await;
-        assert_eq!(calls, known[..usize::from(messages)]);
-        assert_eq!(report.version.as_deref(), Some(if messages == 1 { "0.1.0" } else { "v" }));
-        assert_eq!(report.takes_writes.is_some(), messages >= 3);
-    }
-
-    assert_eq!(poll(5).await.0, NodeReport { snapshot_transfer: None, just_lost: [].into(), ..full_report() });
+    let (reply, _closed) = tokio::join!(peers.call(2, PeerCall::Report, soon()), serve(listener, 5, &mut calls));
+    let error = reply.expect_err("the peer is too old").to_string();
+    assert!(error.contains("node 2 runs version 0.5 or older") && error.contains("stop all nodes"), "{error}");
+    assert_eq!(calls, []);
 }
 
 #[tokio::test]

@@ -4,15 +4,11 @@ use std::path::Path;
 
 use bytes::Bytes;
 use quartermaster_core::codec::sha256::sha256;
-use tokio::net::TcpStream;
 
-use super::double::{CLUSTER, Endpoint, Keys, member, plain};
+use super::double::{Endpoint, Keys, member, plain};
 use super::streams::log_id;
 use crate::peers::framing::Link;
-use crate::peers::messages::{
-    FileHead, GREETING_FORMAT, Hello, MAGIC, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT,
-    Welcome,
-};
+use crate::peers::messages::{FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
 use crate::peers::snapshot_send::CHUNK_BYTES;
 use crate::tests::fixture::wait_until;
 use crate::types::SnapshotTransfer;
@@ -59,15 +55,10 @@ async fn a_snapshot_of_several_files_arrives_as_it_was_sent() {
     two.stop().await;
 }
 
+/// Opens a connection for a snapshot, and waits until the receiver is ready.
 async fn sender(endpoint: &Endpoint) -> Link {
-    let stream = TcpStream::connect(endpoint.address).await.expect("a connection");
-    let mut link = Link::new(Box::new(stream));
-    let cluster = CLUSTER.to_owned();
-    let purpose = Purpose::Snapshot;
-    let hello = Hello { magic: MAGIC, newest: WIRE_FORMAT, cluster, node: 1, target: 2, purpose };
-    link.writer.send(GREETING_FORMAT, &hello).await.expect("sent");
-    let welcome: Welcome = link.reader.read(GREETING_FORMAT).await.expect("read").expect("an answer");
-    assert_eq!(welcome, Welcome::Accepted { format: WIRE_FORMAT });
+    let mut link = endpoint.greeted(Purpose::Snapshot).await;
+    while link.reader.expect::<SnapshotAnswer>().await.expect("an answer") == SnapshotAnswer::Working {}
     link
 }
 
