@@ -92,7 +92,7 @@ impl Cluster {
     /// Grants what a new cluster grants itself.
     pub(super) fn begin(&self) {
         let grants = |command: &Command| matches!(command, Command::GrantBuiltin { .. });
-        for command in quartermaster_core::domain::cluster::initial_commands().into_iter().filter(grants) {
+        for command in quartermaster_core::domain::cluster::initial_commands(NEWEST_RULES).into_iter().filter(grants) {
             let actor = Actor { user: "system".into(), credential: Credential::System };
             self.in_memory.submit(actor, None, command);
         }

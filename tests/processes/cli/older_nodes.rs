@@ -1,7 +1,7 @@
 //! Commands that must not repeat a misleading response of an older node.
 
 use quartermaster_client::types::{Cluster, Member};
-use quartermaster_testkit::{MockServer, Output, Reaction};
+use quartermaster_testkit::{MockServer, Reaction};
 
 use crate::harness::node::quartermaster;
 
@@ -10,18 +10,6 @@ fn cluster(rules: u32, supported: [u32; 2]) -> Reaction {
     let member = |(id, rules)| Member { id, name: format!("n{id}"), newest_rules: Some(rules), ..Member::default() };
     let cluster = Cluster { rules, members: (1..).zip(supported).map(member).collect(), ..Cluster::default() };
     Reaction::respond(200, serde_json::to_string(&cluster).expect("a cluster is valid JSON"))
-}
-
-fn finalize(before: u32, after: u32, supported: [u32; 2]) -> Output {
-    let node = MockServer::scripted([cluster(before, supported), cluster(after, supported)]);
-    quartermaster(&format!("cluster upgrade --finalize --yes --addr {}", node.url)).run()
-}
-
-#[test]
-fn finalizing_fails_only_if_an_old_node_has_prevented_it() {
-    finalize(11, 11, [11, 12]).exits(6).prints("upgrade the remaining nodes: n1").does_not_print("is now active");
-    finalize(10, 11, [11, 12]).succeeds().prints("11 is now active").prints("upgrade the remaining nodes: n1");
-    finalize(11, 11, [11, 11]).succeeds().prints("11 is now active").does_not_print("remaining");
 }
 
 #[test]

@@ -311,6 +311,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         Unavailable::NotServing(_)
         | Unavailable::Internal(_)
         | Unavailable::ResultLost(_)
+        | Unavailable::OldRules(_)
         | Unavailable::TimeNotSet => error(busy, "cluster_block_exception", message).with(RETRY_AFTER, "1"),
         Unavailable::Overloaded { .. } => error(busy, "es_rejected_execution_exception", message),
         Unavailable::Busy => error(busy, "es_rejected_execution_exception", message).with(RETRY_AFTER, "1"),

@@ -146,6 +146,7 @@ fn unavailable(unavailable: &Unavailable) -> Response {
         | Unavailable::NotServing(_)
         | Unavailable::Internal(_)
         | Unavailable::ResultLost(_)
+        | Unavailable::OldRules(_)
         | Unavailable::TimeNotSet => busy(),
         Unavailable::Unknown => boom(StatusCode::GATEWAY_TIMEOUT, unavailable.to_string()),
         Unavailable::TooLarge { most, .. } => {

@@ -342,9 +342,10 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
             describe(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less data per request")
                 .numbers(json!({"bytes": bytes, "limit_bytes": most}))
         }
-        Unavailable::NotServing(_) | Unavailable::Internal(_) | Unavailable::ResultLost(_) => {
-            retry(describe(busy, "not_serving", message, "try another node"))
-        }
+        Unavailable::NotServing(_)
+        | Unavailable::OldRules(_)
+        | Unavailable::Internal(_)
+        | Unavailable::ResultLost(_) => retry(describe(busy, "not_serving", message, "try another node")),
         Unavailable::TimeNotSet => {
             let hint = "check the clocks, then run `quartermaster cluster time --accept`";
             retry(describe(busy, "not_serving", message, hint))

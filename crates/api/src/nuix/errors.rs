@@ -222,6 +222,7 @@ fn unavailable(unavailable: &Unavailable) -> Response {
         | Unavailable::NotServing(_)
         | Unavailable::Internal(_)
         | Unavailable::ResultLost(_)
+        | Unavailable::OldRules(_)
         | Unavailable::TimeNotSet => busy(StatusCode::SERVICE_UNAVAILABLE).with("retry-after", "1"),
         Unavailable::Unknown => busy(StatusCode::GATEWAY_TIMEOUT),
         Unavailable::TooLarge { .. } => error(StatusCode::PAYLOAD_TOO_LARGE, "FILE_TOO_LARGE", unavailable.to_string()),

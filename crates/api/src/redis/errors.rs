@@ -178,6 +178,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         Unavailable::NotServing(_)
         | Unavailable::Internal(_)
         | Unavailable::ResultLost(_)
+        | Unavailable::OldRules(_)
         | Unavailable::TimeNotSet => error(busy, "not_serving", message).with(RETRY_AFTER, "1"),
         Unavailable::Overloaded { .. } => error(busy, "busy", message),
         Unavailable::Busy => error(busy, "busy", message).with(RETRY_AFTER, "1"),

@@ -214,6 +214,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         | Unavailable::NotServing(_)
         | Unavailable::Internal(_)
         | Unavailable::ResultLost(_)
+        | Unavailable::OldRules(_)
         | Unavailable::TimeNotSet => busy(message),
         Unavailable::Unknown => error(StatusCode::GATEWAY_TIMEOUT, message),
         Unavailable::TooLarge { bytes: _, most: _ } => error(StatusCode::PAYLOAD_TOO_LARGE, message),

@@ -2,7 +2,7 @@
 //! longer be members.
 //!
 //! A new binary keeps using the cluster's active rules version, so that old and new nodes agree. Finalizing activates
-//! the latest version.
+//! the latest version, and happens by itself after a week.
 
 use clap::Args;
 use quartermaster_client::types::Cluster;
@@ -12,7 +12,7 @@ use quartermaster_presentation::health::next_upgrade_step;
 use serde_json::json;
 
 use crate::print::{self, Field, Kind};
-use crate::{Context, Failure, Response, status};
+use crate::{Context, Failure, Response, status, times};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -23,7 +23,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Upgrade {
-    /// Activate the new version's rules; older versions cannot use this cluster's data afterwards
+    /// Activate the new version's rules now, instead of after seven days; older versions cannot use this cluster's data afterwards
     #[arg(long)]
     finalize: bool,
     /// Skip the confirmation prompt
@@ -49,7 +49,7 @@ impl Upgrade {
         }
 
         let cluster = status::cluster(&client).await?;
-        let next_step = next_upgrade_step(&cluster);
+        let next_step = next_upgrade_step(&cluster, times::minutes);
         let members = cluster.rows(pointer!(Cluster.members));
         let output = json!({ "rules": cluster.rules, "open": next_step, "members": members });
         if context.out.is_csv() {
@@ -62,19 +62,12 @@ impl Upgrade {
     }
 }
 
-/// Activates the newest rules that all members support, and fails if an old member has prevented any progress.
+/// Activates the newest rules that all members support.
 async fn finalize(context: &Context, client: &Client) -> Result<(), Failure> {
-    let before = status::part::<Cluster>(client, Request::cluster()).await?;
     let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), client).await?;
     let rules = cluster.rules;
 
-    // A node before 0.8 reports success once its own newest rules are active, even if it holds back the other members.
-    if let Some(next_step) = next_upgrade_step(&cluster) {
-        if before.is_none_or(|before| before.rules == rules) {
-            let message =
-                format!("cannot finalize the upgrade: not every node supports rules newer than version {rules}");
-            return Err(Failure::refused(message).hint(next_step));
-        }
+    if let Some(next_step) = next_upgrade_step(&cluster, times::minutes) {
         context.out.say(&format!("note: some nodes support newer rules; {next_step}"));
     }
     context.out.either(&cluster.json, || format!("rules version {rules} is now active\n"))

@@ -1,6 +1,7 @@
 //! The state, which is everything that a decision may read. It changes only when a record is applied.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +60,8 @@ pub const NEWEST_RULES: Rules = RULES_17;
 /// The oldest rules under which a cluster serves clients' writes: those of the previous release. A cluster that is below
 /// them adopts them by itself. Older rules only decide the log entries that came before that.
 pub const OLDEST_SERVED_RULES: Rules = RULES_16;
+/// A cluster adopts a release's rules by itself once every member has run that release for this long.
+pub const FINALIZE_AFTER: Duration = Duration::from_secs(7 * 86_400);
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use quartermaster_types::duration::{self, DAY_MS};
 
 use super::{
     Kind, REGAIN_MAJORITY, Voters, are_apart, certificates, disk, failed_backup, furthest, is_catching_up, is_rejected,
-    kinds, next_upgrade_step, node_name, time_problem, why_not_working, working_voters,
+    kinds, node_name, time_problem, upgrade, why_not_working, working_voters,
 };
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
@@ -105,7 +105,7 @@ pub fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<St
 
 /// Like [`problems`], but returns full items and includes those that are not urgent yet.
 pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
-    let mut items = errors(cluster, time);
+    let mut items = errors(cluster, &time);
     let members = &cluster.members;
     items.extend(of_each(members, |member| {
         disk::items(member, cluster.time).chain(certificates::ending(member, cluster.time))
@@ -121,11 +121,7 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     items.extend(shared_machine(cluster));
 
     items.extend(backup(cluster));
-    items.extend(
-        next_upgrade_step(cluster).map(|step| {
-            item(Severity::Info, Topic::Cluster, kinds::UPGRADE, "an upgrade is in progress").next(&step, "")
-        }),
-    );
+    items.extend(upgrade::attention(cluster, time));
     items
 }
 
@@ -194,7 +190,9 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
             member.disk_hangs_ms.is_some() || member.snapshot_transfer.is_some() || member.snapshot_error.is_some();
         let only_lacks_quorum =
             member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
-        if !only_lacks_quorum && let Some(text) = why_not_working(member) {
+        if let Some(text) = upgrade::awaits_rules(cluster, member) {
+            add(kinds::NODE_NOT_WORKING, name, text, upgrade::UPGRADE_ALL);
+        } else if !only_lacks_quorum && let Some(text) = why_not_working(member) {
             add(kinds::NODE_NOT_WORKING, name, text, step_for_member(member));
         }
 

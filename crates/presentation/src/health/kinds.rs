@@ -266,7 +266,8 @@ kinds! {
         CERTIFICATES_DISTRUSTED = Kind::new("certificates_distrusted", WARNING,
             "Other nodes would reject a node's next connection");
         DIFFERENT_CAS = Kind::new("different_cas", WARNING, "The nodes have certificates from different CAs");
-        UPGRADE = Kind::new("upgrade", NOTE, "An upgrade has not been finalized")
+        UPGRADE = Kind::new("upgrade", WARNING_OR_NOTE,
+            "An upgrade has not been finalized. It is a warning once a node has run the new version for 30 days")
             .with_name_in_step();
     }
 

@@ -11,6 +11,7 @@ mod forecast;
 mod kind;
 pub mod kinds;
 mod ranking;
+mod upgrade;
 
 pub use attention::{Advice, attention, item, item_of_message, problems, quoted};
 pub use certificates::distrusts;
@@ -21,6 +22,7 @@ use quartermaster_types::api::{Backup, Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
 pub use ranking::{Digest, MAX_PER_KIND, Row, is_urgent, sort};
+pub use upgrade::next_upgrade_step;
 
 /// The next step for a cluster without a majority.
 pub const REGAIN_MAJORITY: &str = "start the nodes that are down, or repair the network between them; if all are up, \
@@ -165,22 +167,6 @@ pub fn to_cluster_time(ahead_ms: i64) -> String {
         1_000.. => format!("{offset} ahead"),
         _ => format!("{offset} behind"),
     }
-}
-
-/// Returns the next step of an upgrade in progress. A node counts as upgraded if its binary supports a newer version of
-/// the rules than the cluster uses.
-pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
-    let (upgraded, outdated): (Vec<_>, Vec<_>) =
-        cluster.members.iter().partition(|member| member.newest_rules > Some(cluster.rules));
-    if upgraded.is_empty() {
-        return None;
-    }
-    if outdated.is_empty() {
-        return Some("all nodes are upgraded; run quartermaster cluster upgrade --finalize".to_owned());
-    }
-
-    let names: Vec<&str> = outdated.iter().map(|member| member.name.as_str()).collect();
-    Some(format!("upgrade the remaining nodes: {}", names.join(", ")))
 }
 
 #[cfg(test)]
@@ -352,19 +338,5 @@ mod tests {
         for machines in ["a", "ab", "abc", "???", "a??", "aabbc", "abcAA"] {
             assert!(!warns(machines), "{machines}");
         }
-    }
-
-    #[test]
-    fn an_upgrade_has_a_next_step_until_it_is_finalized() {
-        let step = |rules, newest: [Option<u32>; 2]| {
-            let members = (0..).zip(newest).map(|(id, newest_rules)| Member { newest_rules, ..member(id) }).collect();
-            next_upgrade_step(&Cluster { rules, members, ..Cluster::default() })
-        };
-        assert_eq!(step(5, [Some(5), Some(5)]), None);
-        assert_eq!(step(5, [Some(6), Some(5)]).as_deref(), Some("upgrade the remaining nodes: n1"));
-        assert_eq!(step(5, [None, Some(6)]).as_deref(), Some("upgrade the remaining nodes: n0"));
-        assert!(step(5, [Some(6), Some(6)]).is_some_and(|next| next.contains("--finalize")));
-        assert_eq!(step(6, [Some(6), Some(6)]), None);
-        assert_eq!(step(5, [None, None]), None, "older nodes");
     }
 }

@@ -28,7 +28,7 @@ use crate::store::{Ballast, StateDb, StoreError};
 pub(super) enum KeepReason {
     #[error("drop_when_full is off")]
     TurnedOff,
-    #[error("dropping records requires upgrading every node and running `quartermaster cluster upgrade --finalize`")]
+    #[error("dropping records requires upgrading every node")]
     OldRules,
     #[error("dropping all but the last four days would not free enough space")]
     NotEnough,

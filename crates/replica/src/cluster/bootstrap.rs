@@ -117,7 +117,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
     let file = match first {
         FirstCommand::Init(init) => {
             propose_until(shared, |state| !state.cluster_id.is_empty(), || Command::InitCluster(init.clone())).await?;
-            for command in cluster::initial_commands() {
+            for command in cluster::initial_commands(shared.newest_rules) {
                 propose_initial(shared, &command).await;
             }
             shared.storage.dirs.init()

@@ -1,4 +1,5 @@
-//! Coordination between nodes: bootstrap, membership, elections, the peers' reports, cluster time and the calendar.
+//! Coordination between nodes: bootstrap, membership, elections, upgrades, the peers' reports, cluster time and the
+//! calendar.
 //!
 //! A *voter* is a member that counts toward majorities, whereas a *learner* only receives the log.
 //!
@@ -19,4 +20,5 @@ pub(crate) mod peer_reports;
 pub(crate) mod successor;
 pub(crate) mod time;
 pub(crate) mod timing;
+pub(crate) mod upgrade;
 pub(crate) mod zone;

@@ -28,7 +28,7 @@ use crate::apply::backup::{self, BackupFiles};
 use crate::apply::maintenance;
 use crate::cluster::clock::wall;
 use crate::cluster::peer_reports::LastReport;
-use crate::cluster::{members, time};
+use crate::cluster::{members, time, upgrade};
 use crate::log::LogHandle;
 use crate::peers::messages::MembersCall;
 use crate::read::journal;
@@ -358,7 +358,7 @@ impl Cluster {
             members,
             clocks_ahead_ms,
             must_set_time: clocks_ahead_ms.is_some_and(|ahead| time::must_be_set(ahead, state.rules)),
-            problem: phase_problem,
+            problem: upgrade::check_served(shared, state.rules).err().map(|old| old.to_string()).or(phase_problem),
         }
     }
 
@@ -378,7 +378,7 @@ impl Cluster {
 }
 
 /// Returns the status of each member. `applied_seq` is this node's last record.
-fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberStatus> {
+pub(crate) fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberStatus> {
     let membership = match shared.raft() {
         Some(raft) => Arc::clone(&raft.server_metrics().borrow_watched().membership_config),
         None => Arc::clone(&shared.published.newest().membership),

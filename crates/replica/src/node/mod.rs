@@ -13,6 +13,7 @@ mod peer_requests;
 pub(crate) mod purge;
 pub(crate) mod replica;
 pub(crate) mod report;
+mod running_time;
 pub(crate) mod shared;
 pub(crate) mod start;
 pub(crate) mod stats;

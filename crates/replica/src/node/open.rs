@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::known_addresses::{self, KnownAddresses};
 use super::obstacles::addresses;
+use super::running_time::RunningTime;
 use super::shared::Dirs;
 use super::start::{Options, StartError};
 use crate::apply::journal::{Journal, Position};
@@ -38,6 +39,7 @@ pub(super) struct NodeData {
     /// The command that creates or restores the cluster, if that is still to be done.
     pub first: Option<FirstCommand>,
     pub known_addresses: KnownAddresses,
+    pub running_time: RunningTime,
 }
 
 /// Opens the databases and replays the journal up to its last flushed position. This function blocks.
@@ -98,7 +100,8 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
     rules.require(applied_state.ledger.state.rules);
     rules.store().map_err(StartError::other)?;
     let journal = Journal::new(db, position.clone(), rules);
-    Ok(NodeData { log, journal, applied_state, position, replayed, day_starts, first, known_addresses })
+    let running_time = RunningTime::recall(&dirs.root, options.newest_rules, applied_state.ledger.state.now);
+    Ok(NodeData { log, journal, applied_state, position, replayed, day_starts, first, known_addresses, running_time })
 }
 
 /// Removes the temporary files of an earlier run. This comes first, because the disk may be full.

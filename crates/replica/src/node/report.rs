@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_system::space::Space;
 use tokio::time::{Instant, sleep};
 
@@ -32,15 +31,18 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
     reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok() && !shared.peers.is_blocked(node));
     let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);
     let just_lost = reaches.iter().copied().filter(|&node| !responds(node)).collect();
+    let serves_rules = shared.published.newest().state.rules >= shared.oldest_served_rules();
 
     NodeReport {
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
-        newest_rules: Some(NEWEST_RULES),
+        newest_rules: Some(shared.newest_rules),
+        running_time: shared.is_upgrading().then(|| shared.running_time.get()),
+        holds_upgrade: shared.holds_upgrade,
         machine: shared.machine.clone(),
         certificates,
         lacks_backup_folder: !shared.has_backup_folder,
         status: own_status(shared),
-        takes_writes: Some(stats::quorum_lost(shared).is_none() && !shared.busy.get()),
+        takes_writes: Some(stats::quorum_lost(shared).is_none() && !shared.busy.get() && serves_rules),
         is_busy: shared.busy.get(),
         is_overloaded: shared.overload.is_current(),
         reaches: Some(reaches),

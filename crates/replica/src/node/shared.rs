@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use openraft::alias::StoredMembershipOf;
 use parking_lot::Mutex;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::OLDEST_SERVED_RULES;
 use tokio::sync::watch;
 
 use super::counters::Counters;
@@ -14,6 +16,7 @@ use super::health::commits::Commits;
 use super::health::succession::Succession;
 use super::obstacles::busy::BusyFlag;
 use super::obstacles::overload::Overload;
+use super::running_time::RunningTime;
 use super::stats;
 use crate::apply::backup::BackupLimit;
 use crate::apply::flusher::Flusher;
@@ -185,6 +188,11 @@ pub(crate) struct Shared {
     pub has_backup_folder: bool,
     /// The name of the machine that this node runs on, if known.
     pub machine: Option<String>,
+    /// See [`Options::newest_rules`].
+    pub newest_rules: Rules,
+    /// See [`Options::holds_upgrade`].
+    pub holds_upgrade: bool,
+    pub running_time: RunningTime,
     /// True once this process has caught up with a leader that a majority confirmed.
     pub has_served: AtomicBool,
     /// Held while the journal is read for a comparison with a peer.
@@ -223,6 +231,18 @@ impl Shared {
     #[must_use]
     pub(crate) fn leads(&self) -> bool {
         self.leadership.borrow().leader == Some(self.node)
+    }
+
+    /// Returns true until this node has applied the adoption of its newest rules.
+    #[must_use]
+    pub(crate) fn is_upgrading(&self) -> bool {
+        self.published.newest().state.rules < self.newest_rules
+    }
+
+    /// Returns the oldest rules under which this node accepts its clients' writes.
+    #[must_use]
+    pub(crate) fn oldest_served_rules(&self) -> Rules {
+        OLDEST_SERVED_RULES.min(self.newest_rules)
     }
 
     /// Fails fast while this node is cut off from the majority, so that the client can try another node.

@@ -8,8 +8,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use futures_util::future::join;
 use parking_lot::Mutex;
 use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_core::domain::rules::Rules;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -24,7 +26,7 @@ use super::open::{NodeData, open_in_background};
 use super::peer_requests::PeerRequests;
 use super::shared::{Dirs, Leadership, Raft, Shared, Storage};
 use super::tasks::supervise;
-use super::{background, known_addresses, purge, report};
+use super::{background, known_addresses, purge, report, running_time};
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
 use crate::apply::maintenance;
 use crate::apply::rules_mark::RulesObserver;
@@ -32,11 +34,11 @@ use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::bootstrap::{self, FirstCommand};
 use crate::cluster::clock::Clock;
-use crate::cluster::history;
 use crate::cluster::outages::Outages;
 use crate::cluster::peer_reports::PeerReports;
 use crate::cluster::timing::Timing;
 use crate::cluster::zone::{self, ZoneCache};
+use crate::cluster::{history, upgrade};
 use crate::log::{LogHandle, LogStore, SyncObserver};
 use crate::peers::{LocalNode, Peers, Security, ServeOptions, Timeouts, serve};
 use crate::read::as_of::AsOf;
@@ -77,6 +79,11 @@ pub struct Options {
     /// The name of the machine that this node runs on. Peers are told, so that they can warn if a majority of the
     /// voters run on one machine.
     pub machine: Option<String>,
+    /// The newest rules that this node announces and adopts. Only tests, which play an earlier release, use another
+    /// value than `NEWEST_RULES`.
+    pub newest_rules: Rules,
+    /// True to keep the cluster from adopting the newest rules by itself.
+    pub holds_upgrade: bool,
     /// The threads that read the state.
     pub readers: Readers,
     /// True if the cluster has adopted newer rules than version 0.1 supports, so that version's file formats are no
@@ -161,7 +168,7 @@ pub(crate) async fn start(
 ) -> Result<RunningReplica, StartError> {
     let config = options.timing.config(&options.cluster)?;
     let opened = open_in_background(options.clone(), Arc::clone(&phase)).await?;
-    let NodeData { mut log, journal, applied_state, position, replayed, day_starts, first, known_addresses } = opened;
+    let NodeData { mut log, journal, applied_state, position, replayed, day_starts, first, .. } = opened;
     let handle = log.handle();
     // During a restore, the stored members belong to the old cluster. This node leads alone and contacts none of them.
     let restores = is_restore_pending(first.as_ref(), &applied_state.ledger.state.cluster_id, &options);
@@ -187,7 +194,7 @@ pub(crate) async fn start(
         proposals,
         reads,
         followers: Followers::default(),
-        peers: peers(&options, known_addresses),
+        peers: peers(&options, opened.known_addresses),
         peer_reports: PeerReports::default(),
         state_digests: StateDigests::default(),
         sync_times: handle.sync_times(),
@@ -197,6 +204,9 @@ pub(crate) async fn start(
         disk: Mutex::default(),
         has_backup_folder: options.has_backup_folder,
         machine: options.machine.clone(),
+        newest_rules: options.newest_rules,
+        holds_upgrade: options.holds_upgrade,
+        running_time: opened.running_time,
         has_served: false.into(),
         history_reads: Arc::default(),
         outages: Outages::new(),
@@ -337,7 +347,7 @@ fn run(
         ("known addresses", known_addresses::watch(node()).boxed()),
         // Transfers leadership if the leader's disk hangs or its files are damaged.
         ("handover", handover::run(node(), raft.clone()).boxed()),
-        // Bootstraps the cluster if necessary, catches up, and starts serving.
+        // Bootstraps the cluster if necessary, catches up, starts serving, and completes an upgrade.
         // A task that ends counts as a failure of the node, so this one waits forever once its work is done.
         ("startup", become_ready(node(), raft.clone(), first).then(|()| std::future::pending()).boxed()),
     ] {
@@ -348,7 +358,7 @@ fn run(
     Ok(RunningReplica { shared, raft, log, tasks, server })
 }
 
-/// Bootstraps the cluster if necessary, catches up, and starts serving requests.
+/// Bootstraps the cluster if necessary, catches up, and starts serving requests. Returns once any upgrade is finalized.
 async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstCommand>) {
     if let Some(first) = first
         && let Err(error) = bootstrap::begin(&shared, &raft, first).await
@@ -366,6 +376,9 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
     }
 
     shared.has_served.store(true, Ordering::Relaxed);
+
+    // If the other members are ready for it, the first requests must not be refused for old rules.
+    upgrade::adopt_due_rules(&shared).await;
     shared.phase.send_if_modified(|phase| {
         let ready = matches!(phase, Phase::CatchingUp);
         if ready {
@@ -373,6 +386,8 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
         }
         ready
     });
+
+    join(upgrade::run(&shared), running_time::save(&shared)).await;
 }
 
 /// The task that accepts the peers' connections.

@@ -15,6 +15,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::slave::{Report, Row};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_system::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
 use quartermaster_testkit::{TIMEOUT, free_address, noon_zone, request_threads};
 use quartermaster_types::api::MemberRole;
@@ -223,6 +224,8 @@ pub(crate) fn default_options(id: u64, dir: &Path, address: &str) -> Options {
         flush_policy: FlushPolicy::default(),
         has_backup_folder: false,
         machine: None,
+        newest_rules: NEWEST_RULES,
+        holds_upgrade: false,
         readers: readers(id),
         is_upgraded: false,
         on_sync: None,
@@ -238,6 +241,8 @@ pub(crate) fn full_report() -> NodeReport {
     let json = serde_json::json!({
         "version": "v",
         "newest_rules": 9,
+        "running_time": {"secs": 3, "nanos": 0},
+        "holds_upgrade": true,
         "machine": "m",
         "certificates": {"end": 7, "site": null, "error": "e"},
         "lacks_backup_folder": true,

@@ -21,6 +21,10 @@ pub struct NodeReport {
     pub version: Option<String>,
     /// The newest rules version that the node supports.
     pub newest_rules: Option<Rules>,
+    /// How long the node has run its release; `None` once that release's rules are active.
+    pub running_time: Option<Duration>,
+    /// True if the node's settings keep an upgrade from finalizing itself.
+    pub holds_upgrade: bool,
     /// The machine that the node runs on, which it may share with others.
     pub machine: Option<String>,
     pub certificates: CertificateStatus,
@@ -29,7 +33,8 @@ pub struct NodeReport {
 
     /// The node's position and clock.
     pub status: PeerStatus,
-    /// True if a majority confirms the node's leader, entries are being committed, and the node is not busy.
+    /// True if a majority confirms the node's leader, entries are being committed, the node is not busy, and it serves
+    /// under the cluster's rules.
     pub takes_writes: Option<bool>,
     /// True if the node has a leader but cannot get writes committed.
     pub is_busy: bool,
@@ -79,6 +84,7 @@ impl NodeReport {
         NodeReport {
             version: self.version.clone(),
             newest_rules: self.newest_rules,
+            running_time: self.running_time,
             certificates: CertificateStatus { end: self.certificates.end, ..CertificateStatus::default() },
             status: self.status.clone(),
             disk: self.disk,

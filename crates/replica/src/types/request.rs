@@ -48,6 +48,9 @@ pub enum Unavailable {
     /// The node is starting, stopping, or has failed; nothing was proposed.
     #[error("this node is not serving requests: {0}")]
     NotServing(Phase),
+    /// The cluster's rules are older than those under which this node serves; nothing was proposed.
+    #[error("{0}")]
+    OldRules(String),
     /// A task or a read of stored data has failed; nothing was proposed.
     #[error("this node is not serving requests: {0}")]
     Internal(String),
@@ -82,6 +85,7 @@ impl Unavailable {
             | Unavailable::Overloaded { .. }
             | Unavailable::TooLarge { .. }
             | Unavailable::NotServing(_)
+            | Unavailable::OldRules(_)
             | Unavailable::Internal(_)
             | Unavailable::TimeNotSet
             | Unavailable::Membership(_)

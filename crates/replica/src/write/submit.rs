@@ -17,6 +17,7 @@ use super::batcher::MAX_INTENT_BYTES;
 use super::pending::{ProposalProgress, ProposalResult};
 use super::rules_version::check_rules_version;
 use crate::apply::journal::MAX_TAIL_BYTES;
+use crate::cluster::upgrade;
 use crate::node::shared::Shared;
 use crate::types::SubmitWhen;
 use crate::{Reply, Unavailable, View, metrics};
@@ -93,8 +94,11 @@ fn propose<'a>(
     command: &Command,
     when: SubmitWhen,
 ) -> Result<Proposal<'a>, Unavailable> {
-    check_phase(shared, when)?;
     let rules = shared.published.newest().state.rules;
+    if when == SubmitWhen::Serving {
+        upgrade::check_served(shared, rules)?;
+    }
+    check_phase(shared, when)?;
     check_rules_version(rules, command)?;
     if when == SubmitWhen::Serving {
         shared.check_quorum()?;

@@ -115,6 +115,11 @@ pub struct Settings {
     #[arg(long, env = "QUARTERMASTER_DROP_WHEN_FULL", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub drop_when_full: Option<bool>,
+    /// Keep an upgrade from finalizing itself after seven days, so that a rollback remains possible; one node with this
+    /// setting holds the whole cluster [default: false]
+    #[arg(long, env = "QUARTERMASTER_HOLD_UPGRADE", num_args = 0..=1, default_missing_value = "true", require_equals = true,
+          value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
+    pub hold_upgrade: Option<bool>,
     /// Name of the machine that hosts this node; `status` warns if the cluster depends on one machine [default: none]
     #[arg(long, env = "QUARTERMASTER_MACHINE", value_name = "NAME")]
     pub machine: Option<String>,
@@ -204,6 +209,8 @@ pub struct NodeConfig {
     pub backup_folder: Option<PathBuf>,
     /// Whether the oldest usage records are dropped early when the disk is nearly full.
     pub drop_when_full: bool,
+    /// Whether this node keeps an upgrade from finalizing itself.
+    pub hold_upgrade: bool,
     /// The name of the machine that hosts this node.
     pub machine: Option<String>,
     /// The retention of a cluster that this node creates from its prepared file.
@@ -286,6 +293,7 @@ impl Settings {
             license_folder: self.license_folder.or(fallback.license_folder),
             backup_folder: self.backup_folder.or(fallback.backup_folder),
             drop_when_full: self.drop_when_full.or(fallback.drop_when_full),
+            hold_upgrade: self.hold_upgrade.or(fallback.hold_upgrade),
             machine: self.machine.or(fallback.machine),
             initial_retention_bytes: self.initial_retention_bytes.or(fallback.initial_retention_bytes),
             connections: self.connections.or(fallback.connections),
@@ -328,6 +336,7 @@ impl Settings {
             license_folder: self.license_folder,
             backup_folder: self.backup_folder,
             drop_when_full: self.drop_when_full.unwrap_or(true),
+            hold_upgrade: self.hold_upgrade.unwrap_or(false),
             machine: self.machine.filter(|name| !name.is_empty()),
             initial_retention_bytes: self.initial_retention_bytes,
             connections: self.connections.unwrap_or(16_384),

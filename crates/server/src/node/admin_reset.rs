@@ -2,9 +2,6 @@
 //!
 //! This is how an operator regains access when no administrator can sign in. The request contains a user name and a
 //! password hash, and is signed with the key of the cluster's CA. The node looks for it once, when it starts.
-//!
-//! A cluster with an old rules version does not know the command, and is upgraded first. That normally requires every
-//! member to support the new version.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +12,7 @@ use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_replica::{Consistency, MemberStatus, Phase, Replica, Unavailable};
+use quartermaster_replica::{Phase, Replica, Unavailable};
 use quartermaster_system::identity::{AdminReset, IdentityError, NodeIdentity};
 use tokio::time::{Instant, sleep};
 
@@ -23,9 +20,6 @@ use tokio::time::{Instant, sleep};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// After this time, unreachable members no longer hold up the upgrade. Otherwise, a dead member would block the reset
-/// forever, because it takes an administrator to remove it.
-const MAX_ABSENCE: Duration = Duration::from_secs(300);
 /// The client name that the journal records.
 const CLIENT: &str = "quartermaster cluster reset-admin";
 
@@ -63,7 +57,6 @@ fn read(path: &Path, identity: &Path) -> Result<(AdminReset, Hash), IdentityErro
 async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash) {
     let user = &request.admin;
     let mut last_logged = None;
-    let started = Instant::now();
     // A response may get lost. The key distinguishes a retry by this node from the reuse of an old request.
     let key = IdempotencyKey { key: uuid::Uuid::new_v4().to_string().into(), body: id };
     if replica.phase().wait_for(Phase::serves).await.is_err() {
@@ -71,7 +64,7 @@ async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash
     }
 
     loop {
-        match propose(replica, request, &key, started.elapsed() > MAX_ABSENCE).await {
+        match propose(replica, request, &key).await {
             Ok(Outcome::Refused(Refusal::AdminResetUsed)) => {
                 tracing::error!(user, "this administrator reset request has already been used; create a new one");
                 return;
@@ -95,27 +88,11 @@ async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash
     }
 }
 
-/// Proposes the request once. If the active rules predate this command, upgrades them first, because there may be no
-/// administrator left who could do that.
-async fn propose(
-    replica: &Replica,
-    request: &AdminReset,
-    key: &IdempotencyKey,
-    without_absent: bool,
-) -> Result<Outcome, Unavailable> {
+/// Proposes the request once.
+async fn propose(replica: &Replica, request: &AdminReset, key: &IdempotencyKey) -> Result<Outcome, Unavailable> {
     let actor = Actor { user: "system".into(), credential: Credential::System };
     let origin = Origin { client: CLIENT.into(), ..Origin::default() };
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
-
-    let current = replica.view(Consistency::Linearizable, deadline).await?.state.rules;
-    if !current.can_reset_admins() {
-        let mut status = replica.status();
-        if without_absent {
-            status.members.retain(MemberStatus::is_recent);
-        }
-        let rules = status.newest_common_rules(current)?;
-        replica.submit_from(Some(&origin), &actor, None, &Command::UpgradeRules { rules }, deadline).await?;
-    }
 
     let name = request.admin.as_str().into();
     let password = request.password.reveal().into();

@@ -41,7 +41,7 @@ use quartermaster_api::auth::oidc::Providers;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::engine::ledger::known_rules;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_replica::apply::verify::Verification;
 use quartermaster_replica::metrics::{self, Recorder};
 use quartermaster_replica::types::Member;
@@ -357,6 +357,8 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
         },
         has_backup_folder: config.backup_folder.is_some(),
         machine: config.machine.clone(),
+        newest_rules: NEWEST_RULES,
+        holds_upgrade: config.hold_upgrade,
         flush_policy: FlushPolicy { drop_when_full: config.drop_when_full, ..FlushPolicy::default() },
         readers,
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),

@@ -124,6 +124,12 @@ pub struct Member {
     /// The newest rules version that the node supports, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest_rules: Option<u32>,
+    /// How long the node has run its release, in milliseconds; absent once that release's rules are active.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub running_ms: Option<u64>,
+    /// True if the node's `hold_upgrade` setting keeps an upgrade from finalizing itself; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds_upgrade: bool,
     /// The earliest expiry time among the node's certificates issued by the cluster's CA, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,

@@ -19,7 +19,7 @@ use super::event::Event;
 use super::license::BuiltinGrant;
 use super::name::{Name, Set, check_name};
 use super::refusal::Refusal;
-use super::state::{FIRST_RULES, NEWEST_RULES, State};
+use super::state::{FIRST_RULES, State};
 use super::time::{Calendar, Stamp};
 use crate::domain::rules::Rules;
 use crate::domain::stored::words::Word;
@@ -104,11 +104,11 @@ pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<V
     Ok(events)
 }
 
-/// Returns the commands that a new cluster submits after [`InitCluster`]: adopting the latest rules, and installing the
+/// Returns the commands that a new cluster submits after [`InitCluster`]: adopting `rules`, and installing the
 /// default built-in licenses. They are separate so that the outcome of [`InitCluster`] never changes.
 #[must_use]
-pub fn initial_commands() -> Vec<Command> {
-    vec![Command::UpgradeRules { rules: NEWEST_RULES }, Command::GrantBuiltin { grant: BuiltinGrant::ElasticBasic }]
+pub fn initial_commands(rules: Rules) -> Vec<Command> {
+    vec![Command::UpgradeRules { rules }, Command::GrantBuiltin { grant: BuiltinGrant::ElasticBasic }]
 }
 
 pub(super) fn initialized(

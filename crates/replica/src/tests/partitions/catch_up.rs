@@ -10,7 +10,7 @@ use crate::tests::fixture::{Node, large_usage, wait_until};
 
 const KEEP_LOG_BYTES: u64 = 64 << 10;
 const REPORT_BYTES: u64 = 32 << 10;
-const SETUP: Setup = Setup { seed: 0, voters: 3, keep_log_bytes: Some(KEEP_LOG_BYTES) };
+const SETUP: Setup = Setup { keep_log_bytes: Some(KEEP_LOG_BYTES), ..Setup::voters(3) };
 
 async fn write(node: &Node, numbers: Range<u64>) {
     for number in numbers {

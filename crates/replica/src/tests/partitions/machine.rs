@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use quartermaster_core::domain::rules::Rules;
+
 use crate::host::disk::copy_tree;
 use crate::host::{Process, Simulation};
 use crate::tests::fixture::{Node, default_options};
@@ -20,12 +22,20 @@ pub(super) enum Ending {
     PowerCut,
 }
 
+/// The release that a node plays, and its setting for upgrades.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Release {
+    pub newest_rules: Rules,
+    pub holds_upgrade: bool,
+}
+
 /// What a node reads from its configuration when it starts.
 pub(super) struct Settings {
     pub flush_policy: FlushPolicy,
     pub peer_listen: SocketAddr,
     pub peer_address: BTreeMap<u64, String>,
     pub readers: Readers,
+    pub release: Release,
 }
 
 #[derive(Clone)]
@@ -41,10 +51,18 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn boot(simulation: &Rc<Simulation>, id: u64, disk: PathBuf, settings: Settings) -> Machine {
-        let Settings { flush_policy, peer_listen, peer_address, readers } = settings;
+        let Settings { flush_policy, peer_listen, peer_address, readers, release } = settings;
+        let Release { newest_rules, holds_upgrade } = release;
         simulation.network().power_on(id);
         let address = peer_listen.to_string();
-        let options = Options { flush_policy, peer_address, readers, ..default_options(id, &disk, &address) };
+        let options = Options {
+            flush_policy,
+            peer_address,
+            readers,
+            newest_rules,
+            holds_upgrade,
+            ..default_options(id, &disk, &address)
+        };
         let (cluster, replica) = Cluster::simulated(options, simulation.network().listen(peer_listen));
 
         let process = simulation.new_process(id);

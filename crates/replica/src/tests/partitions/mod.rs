@@ -26,6 +26,7 @@ mod run;
 mod seeds;
 mod testbed;
 mod tolerance;
+mod upgrades;
 
 use plan::Fault::{
     self, Crash, Cut, DropConnections, EmptyDisk, Firewall, FullDisk, HangingSyncs, LowSpace, OneWay, PowerCut,

@@ -25,7 +25,7 @@ pub(super) fn simulate(seed: u64) -> Outcome {
     // Two voters need each other, so most mistakes show there first.
     let voters = [1, 2, 2, 2, 3, 3, 4, 5][rng.usize(..8)];
     let purges = rng.u8(..4) == 0;
-    let setup = Setup { seed, voters, keep_log_bytes: purges.then_some(KEEP_LOG_BYTES) };
+    let setup = Setup { seed, keep_log_bytes: purges.then_some(KEEP_LOG_BYTES), ..Setup::voters(voters) };
 
     setup.simulate(async move |testbed: &Testbed| {
         let mut operator = Operator::new(testbed);

@@ -48,7 +48,7 @@ struct Run<'a> {
 pub(super) fn simulate(seed: u64) -> Outcome {
     let mut rng = Rng::with_seed(seed);
     let voters = if rng.u8(..4) == 0 { 5 } else { 3 };
-    let setup = Setup { seed, voters, keep_log_bytes: rng.bool().then_some(KEEP_LOG_BYTES) };
+    let setup = Setup { seed, keep_log_bytes: rng.bool().then_some(KEEP_LOG_BYTES), ..Setup::voters(voters) };
     setup.simulate(async move |testbed: &Testbed| {
         let mut run =
             Run { testbed, rng, copies: vec![Vec::new(); voters], applied: BTreeMap::new(), witnesses: Vec::new() };

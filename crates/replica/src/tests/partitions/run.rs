@@ -27,7 +27,8 @@ const QUIET_SPELL: Duration = Duration::from_millis(1_500);
 const MAX_VISITOR_PAUSE_MS: u64 = 2_000;
 
 pub(super) fn simulate(plan: Plan) -> Outcome {
-    let setup = Setup { seed: plan.seed, voters: plan.nodes, keep_log_bytes: plan.purges.then_some(KEEP_LOG_BYTES) };
+    let setup =
+        Setup { seed: plan.seed, keep_log_bytes: plan.purges.then_some(KEEP_LOG_BYTES), ..Setup::voters(plan.nodes) };
     setup.simulate(async move |testbed: &Testbed| {
         let faults = async |clients: &Clients<'_>| {
             let run = Run { testbed, plan: &plan, clients, is_healed: Cell::new(false) };

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quartermaster_core::domain::cluster::InitCluster;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::conditions::Conditions;
-use super::machine::{Ending, Machine, Settings};
+use super::machine::{Ending, Machine, Release, Settings};
 use super::plan::Fault;
 use super::{invariants, operator};
 use crate::host::disk::copy_tree;
@@ -30,8 +31,6 @@ const PURGE_TIMEOUT: Duration = Duration::from_secs(3);
 const SILENCE_NOTICED: Duration = Duration::from_secs(5);
 /// Within this time, nodes notice that a process has ended, if their links are fast.
 const EXIT_NOTICED: Duration = Duration::from_millis(500);
-/// Maximum duration of a scenario, in simulated time.
-const MAX_DURATION: Duration = Duration::from_secs(600);
 
 /// What a scenario starts with.
 #[derive(Debug, Clone, Copy)]
@@ -40,11 +39,16 @@ pub(super) struct Setup {
     pub voters: usize,
     /// A smaller limit for the log than the default, so that nodes that lag need snapshots.
     pub keep_log_bytes: Option<u64>,
+    /// The release that forms the cluster.
+    pub release: Release,
+    /// Maximum duration of the scenario, in simulated time.
+    pub max_duration: Duration,
 }
 
 impl Setup {
     pub(super) const fn voters(voters: usize) -> Setup {
-        Setup { seed: 0, voters, keep_log_bytes: None }
+        let release = Release { newest_rules: NEWEST_RULES, holds_upgrade: false };
+        Setup { seed: 0, voters, keep_log_bytes: None, release, max_duration: Duration::from_secs(600) }
     }
 
     /// Forms the cluster, and runs the scenario while watching the invariants.
@@ -61,7 +65,7 @@ impl Setup {
             host::select! {
                 () = run => {}
                 broken = invariants::watch(&testbed) => panic!("{broken}"),
-                () = sleep(MAX_DURATION) => panic!("the scenario has not ended after {MAX_DURATION:?}"),
+                () = sleep(self.max_duration) => panic!("the scenario has not ended after {:?}", self.max_duration),
             }
         })
     }
@@ -96,6 +100,8 @@ pub(super) struct Testbed {
     pub unannounced: Cell<Option<u64>>,
     /// The setting of this name, which each node reads when it starts.
     pub peer_address: RefCell<BTreeMap<u64, String>>,
+    /// The nodes that start on another release than the one that has formed the cluster.
+    pub releases: RefCell<BTreeMap<u64, Release>>,
     /// The current faults.
     pub conditions: RefCell<Conditions>,
     /// The time from which the nodes can know of all faults so far.
@@ -103,6 +109,7 @@ pub(super) struct Testbed {
     /// The time of the last transfer of leadership by a leader that was not stopping.
     pub transferred_at: Cell<Option<Instant>>,
     seed: u64,
+    first_release: Release,
     /// The addresses of the nodes that have moved.
     addresses: RefCell<BTreeMap<u64, SocketAddr>>,
     machines: RefCell<BTreeMap<u64, Machine>>,
@@ -121,10 +128,12 @@ impl Testbed {
             successors: RefCell::default(),
             unannounced: Cell::default(),
             peer_address: RefCell::default(),
+            releases: RefCell::default(),
             conditions: RefCell::default(),
             noticed_at: Cell::new(Instant::now()),
             transferred_at: Cell::default(),
             seed,
+            first_release: setup.release,
             addresses: RefCell::default(),
             machines: RefCell::default(),
         }
@@ -200,6 +209,11 @@ impl Testbed {
         self.boot(id, disk);
     }
 
+    /// Starts a node that is down.
+    pub(super) fn start(&self, id: u64) {
+        self.boot(id, self.machine(id).disk);
+    }
+
     fn boot(&self, id: u64, disk: PathBuf) {
         let machine = Machine::boot(&self.simulation, id, disk, self.settings(id));
         self.machines.borrow_mut().insert(id, machine);
@@ -210,7 +224,8 @@ impl Testbed {
         // A random draw would change the seed's faults. The parity alone would give some scenarios only one kind of
         // readers, because the seed's remainder also selects the scenario.
         let readers = readers(self.seed % 2 + id);
-        Settings { flush_policy: self.flush_policy, peer_listen: self.address(id), peer_address, readers }
+        let release = self.releases.borrow().get(&id).copied().unwrap_or(self.first_release);
+        Settings { flush_policy: self.flush_policy, peer_listen: self.address(id), peer_address, readers, release }
     }
 
     fn expect_notice_within(&self, time: Duration) {
@@ -291,7 +306,7 @@ impl Testbed {
                 self.end(id, Ending::Kill);
             }
             if self.machine(id).is_down {
-                self.boot(id, self.machine(id).disk);
+                self.start(id);
             }
 
             let process = self.machine(id).process;

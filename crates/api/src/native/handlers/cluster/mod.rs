@@ -256,6 +256,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         down_since: member.down_since.map(Into::into),
         version: report.version.clone(),
         newest_rules: report.newest_rules.map(Rules::number),
+        running_ms: report.running_time.map(quartermaster_types::duration::millis),
+        holds_upgrade: report.holds_upgrade,
         certificates_end: (report.certificates.end > 0)
             .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
         certificates_site: report.certificates.site.map(|site| hex(&site)),

@@ -1,0 +1,125 @@
+//! Describes an upgrade in progress: when it finalizes itself, or what keeps it from doing so.
+
+use quartermaster_core::domain::state::{FINALIZE_AFTER, OLDEST_SERVED_RULES};
+use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
+use quartermaster_types::duration::millis;
+
+use super::{Advice, is_up, item, kinds};
+
+/// An upgrade is overdue once any member has run the new release for this many days.
+const OVERDUE_DAYS: u64 = 30;
+const DAY_MS: u64 = 86_400_000;
+const FINALIZE: &str = "quartermaster cluster upgrade --finalize";
+
+/// The next step for a member that [`awaits_rules`].
+pub(super) const UPGRADE_ALL: &str = "stop all nodes (with the Helm chart, set replicas=0) and start each on the new \
+    version, or else go back to the earlier version";
+
+/// Returns the next step of an upgrade in progress, which is when a member supports newer rules than the cluster uses.
+/// `time` formats timestamps.
+pub fn next_upgrade_step(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Option<String> {
+    let newest = cluster.members.iter().map(|member| member.newest_rules).max()?;
+    if newest <= Some(cluster.rules) {
+        return None;
+    }
+
+    let names = |applies: &dyn Fn(&Member) -> bool| {
+        let names = cluster.members.iter().filter(|member| applies(member)).map(|member| member.name.as_str());
+        Some(names.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
+    };
+    if let Some(outdated) = names(&|member| member.newest_rules.is_some() && member.newest_rules < newest) {
+        return Some(format!("upgrade the remaining nodes: {outdated}"));
+    }
+    if let Some(down) = names(&|member| !is_up(member)) {
+        return Some(format!("start or remove the nodes that are down: {down}"));
+    }
+    if let Some(holding) = names(&|member| member.holds_upgrade) {
+        return Some(format!("hold_upgrade is set on {holding}; remove it and restart, or run {FINALIZE}"));
+    }
+
+    // The member that was upgraded last decides. Nodes of the previous release do not count their time.
+    let last = cluster.members.iter().min_by_key(|member| member.running_ms)?;
+    let Some(running_ms) = last.running_ms else { return Some(format!("all nodes are upgraded; run {FINALIZE}")) };
+    let due = cluster.time.millis().saturating_add(millis(FINALIZE_AFTER).saturating_sub(running_ms));
+    Some(format!(
+        "all nodes are upgraded. The upgrade finalizes itself at about {}, when {} has run for {} days, and cannot be \
+        rolled back after that. To finalize now, run {FINALIZE}",
+        time(Timestamp::from_millis(due)),
+        last.name,
+        millis(FINALIZE_AFTER) / DAY_MS
+    ))
+}
+
+/// Returns a note about an upgrade in progress, or a warning once it is overdue.
+pub(super) fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Option<AttentionItem> {
+    let step = next_upgrade_step(cluster, time)?;
+    let (severity, text) = if cluster.members.iter().any(|member| member.running_ms >= Some(OVERDUE_DAYS * DAY_MS)) {
+        let text =
+            format!("an upgrade is not finalized after {OVERDUE_DAYS} days, so some of its fixes are not active");
+        (Severity::Warn, text)
+    } else {
+        (Severity::Info, "an upgrade is in progress".to_owned())
+    };
+    Some(item(severity, Topic::Cluster, kinds::UPGRADE, text).next(&step, ""))
+}
+
+/// Describes the problem if the cluster's rules are too old for the member to accept writes.
+pub(super) fn awaits_rules(cluster: &Cluster, member: &Member) -> Option<String> {
+    let oldest = OLDEST_SERVED_RULES.number();
+    (cluster.rules < oldest && member.newest_rules > Some(oldest))
+        .then(|| format!("node {} accepts no writes before rules version {oldest} is active", member.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::problems;
+
+    fn upgraded(id: u64, days: u64) -> Member {
+        let running_ms = Some(days * DAY_MS);
+        Member { name: format!("n{id}"), applied_seq: Some(7), newest_rules: Some(17), running_ms, ..Member::default() }
+    }
+
+    fn old(id: u64, rules: u32) -> Member {
+        Member { newest_rules: Some(rules), running_ms: None, ..upgraded(id, 0) }
+    }
+
+    fn cluster(rules: u32, members: [Member; 2]) -> Cluster {
+        let time = Timestamp::from_millis(100 * DAY_MS);
+        Cluster { rules, leader: Some(1), members: members.into(), time, ..Cluster::default() }
+    }
+
+    fn listed(rules: u32, members: [Member; 2]) -> Option<(Severity, String)> {
+        let item = attention(&cluster(rules, members), |time| format!("day {}", time.millis() / DAY_MS))?;
+        Some((item.severity, item.next_step))
+    }
+
+    #[test]
+    fn an_upgrade_says_when_it_finalizes_or_what_holds_it_and_warns_after_30_days() {
+        for (second, words) in [
+            (upgraded(2, 2), "finalizes itself at about day 105, when n2 has run for 7 days"),
+            (old(2, 16), "upgrade the remaining nodes: n2"),
+            (Member { down_since: Some(Timestamp::from_millis(1)), ..upgraded(2, 9) }, "nodes that are down: n2"),
+            (Member { name: "n2".to_owned(), ..Member::default() }, "nodes that are down: n2"),
+            (Member { holds_upgrade: true, ..upgraded(2, 9) }, "hold_upgrade is set on n2"),
+        ] {
+            for (days, expected) in [(29, Severity::Info), (30, Severity::Warn)] {
+                let (severity, step) = listed(16, [upgraded(1, days), second.clone()]).unwrap();
+                assert!(severity == expected && step.contains(words), "{days} days: {severity}, {step}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_finalized_cluster_is_quiet_even_with_a_hold() {
+        assert_eq!(listed(17, [upgraded(1, 40), Member { holds_upgrade: true, ..upgraded(2, 40) }]), None);
+        assert_eq!(listed(16, [old(1, 16), old(2, 16)]), None);
+    }
+
+    #[test]
+    fn only_rules_below_the_previous_release_are_a_problem() {
+        let found = |rules| problems(&cluster(rules, [upgraded(1, 0), old(2, rules)]), |time| time.to_string());
+        assert_eq!(found(15), ["node n1 accepts no writes before rules version 16 is active"]);
+        assert_eq!(found(16), [""; 0]);
+    }
+}
