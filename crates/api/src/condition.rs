@@ -6,10 +6,8 @@
 use hyper::header::{IF_MATCH, IF_NONE_MATCH};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::{Condition, Conditional, Version, VersionedObject};
-use quartermaster_replica::needs_upgrade;
 
 use super::error::{ApiError, BadRequest};
 use super::request::Head;
@@ -39,11 +37,8 @@ impl Response {
 }
 
 /// Wraps a command in the precondition from the request's headers, if there is one.
-pub(super) fn conditional(head: &Head, rules: Rules, command: Command) -> Result<Command, ApiError> {
+pub(super) fn conditional(head: &Head, command: Command) -> Result<Command, ApiError> {
     let Some(condition) = condition(head)? else { return Ok(command) };
-    if !rules.has_etags() {
-        return Err(needs_upgrade("a conditional request").into());
-    }
     Ok(Command::Conditional(Box::new(Conditional { condition, command })))
 }
 

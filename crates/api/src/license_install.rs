@@ -7,7 +7,7 @@ use quartermaster_core::domain::license::{Format, License, LicenseId};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::signing::{LicenseError, format_name, read_license};
-use quartermaster_replica::{Consistency, Reply, check_rules_version, metrics};
+use quartermaster_replica::{Consistency, Reply, metrics};
 
 use super::Call;
 use super::error::ApiError;
@@ -53,11 +53,6 @@ impl Call {
         // A license for a vendor's own program names the sites at which it is valid. A node takes its site id from its
         // cluster's certificates.
         if let Some(terms) = license.program() {
-            // If the cluster needs an upgrade to accept such licenses, report that first. Otherwise the user might
-            // obtain a license for the right site, only to have it rejected too.
-            let install = Command::InstallLicense { license: Box::new(license.clone()), replaced: None };
-            check_rules_version(self.view().state.rules, &install)?;
-
             let site = self.cx.site();
             if !site.is_some_and(|site| terms.sites.contains(&site)) {
                 return Err(LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex(&site)) }.into());

@@ -14,7 +14,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::refusal_messages;
-use quartermaster_replica::{Consistency, View, needs_upgrade};
+use quartermaster_replica::{Consistency, View};
 use quartermaster_types::api::IdTokenRequest;
 
 use super::error::ApiError;
@@ -101,28 +101,18 @@ pub(super) fn identity(provider: &Provider, subject: &str) -> Identity {
     }
 }
 
-async fn latest_view(cx: &Context, head: &Head) -> Result<View, SignInError> {
-    let view = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-    if view.state.rules.has_oidc() { Ok(view) } else { Err(needs_upgrade("signing in with OpenID Connect").into()) }
-}
-
 /// Exchanges a job's ID token for a login.
 ///
 /// # Errors
 /// Fails if the token is invalid, or if not exactly one user trusts it.
 pub async fn job(cx: &Context, head: &Head, request: &IdTokenRequest) -> Result<(String, Token), SignInError> {
     let (provider, claims) = cx.oidc.verify_job(request.id_token.0.trim()).await?;
-    let view = latest_view(cx, head).await?;
+    let view = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     let (user, rule) = trusting_user(&view.state, provider, &claims, request.username.as_deref())?;
     let identity = identity(provider, &claims.text("sub").unwrap_or_default());
 
-    // Only newer rules versions can store hashes of the job's claims and its seat types.
-    let holder = if view.state.rules.tracks_access() {
-        let claims = fingerprints(&rule.provider, &claims, &view.state.accounts.oidc.rules_of(&user));
-        Holder::DescribedJob { rule, claims, seat_types: request.seat_types.iter().map(Name::from).collect() }
-    } else {
-        Holder::Job(rule)
-    };
+    let claims = fingerprints(&rule.provider, &claims, &view.state.accounts.oidc.rules_of(&user));
+    let holder = Holder::DescribedJob { rule, claims, seat_types: request.seat_types.iter().map(Name::from).collect() };
     sign_in(cx, head, view, user, identity, holder).await
 }
 
@@ -194,7 +184,7 @@ pub async fn person(
     provider: &Provider,
     person: &Person,
 ) -> Result<(String, Token), SignInError> {
-    let view = latest_view(cx, head).await?;
+    let view = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     let oidc = &view.state.accounts.oidc;
     let identity = identity(provider, &person.subject);
     let Some(user) = oidc.account_of(&identity).cloned().or_else(|| person.name.as_deref().map(Name::from)) else {
@@ -206,9 +196,7 @@ pub async fn person(
     let linked: Set<Name> = links.map(|link| link.group.clone()).collect();
     let (mut groups, unlinked): (Vec<Name>, Vec<Name>) =
         person.groups.iter().flatten().map(Name::from).partition(|group| linked.contains(group));
-    if view.state.rules.tracks_access() {
-        groups.extend(unlinked.into_iter().take(MAX_UNLINKED_GROUPS));
-    }
+    groups.extend(unlinked.into_iter().take(MAX_UNLINKED_GROUPS));
 
     match sign_in(cx, head, view, user.clone(), identity, Holder::Person(groups)).await {
         Err(SignInError::Api(ApiError::Refused(refusal @ Refusal::Oidc(OidcRefusal::NoLinkedGroup)))) => {

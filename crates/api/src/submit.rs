@@ -12,12 +12,12 @@ use quartermaster_core::domain::license::outlook;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::RULES_6;
+use quartermaster_core::domain::state::OLDEST_SERVED_RULES;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::timeline::{Baseline, Comparison, Timeline};
-use quartermaster_replica::{Consistency, Reply, Unavailable, View, check_rules_version, needs_upgrade};
+use quartermaster_replica::{Consistency, Reply, Unavailable, View, check_rules_version};
 use quartermaster_system::zone::Zone;
 
 use super::error::{ApiError, BadRequest};
@@ -51,8 +51,7 @@ pub(super) fn origin(head: &Head) -> Result<Origin, BadRequest> {
     let client = head.header(USER_AGENT).unwrap_or_default();
     Ok(Origin {
         request: head.id_text().into(),
-        // Origins are stored only since rules version 6, so the address always has that version's form.
-        address: client_address(RULES_6, head.peer),
+        address: client_address(OLDEST_SERVED_RULES, head.peer),
         client: client.chars().take(MAX_NAME_CHARS).collect::<String>().into(),
         reason: reason.into(),
     })
@@ -86,7 +85,7 @@ impl Call {
     /// # Errors
     /// Fails if the command is refused, or this node cannot serve it.
     pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
-        let rules = self.view.as_ref().map_or(RULES_6, |view| view.state.rules);
+        let rules = self.view.as_ref().map_or(OLDEST_SERVED_RULES, |view| view.state.rules);
         // Clear the fields that an older cluster cannot store, if they would change nothing.
         command.adapt_to(rules);
         debug_assert!(
@@ -96,7 +95,7 @@ impl Call {
             self.route.path
         );
         if self.route.is_versioned {
-            command = condition::conditional(&self.head, rules, command)?;
+            command = condition::conditional(&self.head, command)?;
         }
         if self.head.dry_run {
             return preview(&self.cx, &self.head, &self.caller().actor, command).await;
@@ -113,12 +112,6 @@ impl Call {
         // Usage reports have no origin in the audit trail, so the hot path does not allocate one.
         let is_usage = matches!(command, Command::ReportUsage { .. });
         let origin = if is_usage { None } else { Some(origin(&self.head)?) };
-        if !rules.has_record_details() && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
-            // The cluster needs an upgrade to store a reason. If the command itself needs one too, report that instead,
-            // because dropping the reason would not help.
-            check_rules_version(rules, &command)?;
-            return Err(needs_upgrade("giving a reason").into());
-        }
 
         if changes_licenses(&command) && self.route.path.starts_with("/api/v1/") {
             // The response's warnings come from a dry run, because the state after the write may include other writes.

@@ -1,10 +1,11 @@
 //! Recordings: scenarios and transcripts, which are files of requests with their expected responses.
 //!
-//! A recording runs under the newest rules, unless it has one of these lines:
+//! A recording runs under the newest rules, unless it has one of these lines, in which `OLD` is the name of its
+//! directory's [`OldRules`]:
 //!
-//! - `# rules: first`, if its subject is the upgrade, which it then requests itself;
-//! - `# rules: newest and first`, to run it a second time under the first rules. The responses that differ are stored
-//!   beside it in `NAME.first-rules`, each under a heading with its reasons.
+//! - `# rules: OLD`, if its subject is the upgrade, which it then requests itself;
+//! - `# rules: newest and OLD`, to run it a second time under the old rules. The responses that differ are stored
+//!   beside it in `NAME.OLD-rules`, each under a heading with its reasons.
 //!
 //! `UPDATE=1` rewrites both files and keeps the reasons. A new difference has the reason `unexplained`, and fails until
 //! that is replaced by the names of predicates in `domain/rules.rs`, or by [`UPGRADE_RECORD`].
@@ -14,13 +15,30 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, OLDEST_SERVED_RULES};
 
 /// The reason for a difference in the journal's numbers or digests that comes from the record of the upgrade itself.
 pub const UPGRADE_RECORD: &str = "upgrade_record";
 const UNEXPLAINED: &str = "unexplained";
-const EXTENSION: &str = "first-rules";
 const PREDICATES: &str = include_str!("../../core/src/domain/rules.rs");
+
+/// The older rules under which the recordings of a directory can run.
+#[derive(Clone, Copy)]
+pub struct OldRules {
+    name: &'static str,
+    rules: Rules,
+}
+
+impl OldRules {
+    /// For decisions, because a node may have to apply the log of any release.
+    pub const FIRST: OldRules = OldRules { name: "first", rules: FIRST_RULES };
+    /// For the APIs, because a cluster serves under the previous release's rules until its upgrade is finalized.
+    pub const PREVIOUS: OldRules = OldRules { name: "previous", rules: OLDEST_SERVED_RULES };
+
+    fn extension(self) -> String {
+        format!("{}-rules", self.name)
+    }
+}
 
 /// One line that names a request, and the whole response.
 pub struct Exchange {
@@ -37,50 +55,55 @@ pub struct Playback {
 
 /// Checks every recording in a directory, and returns what is wrong with them. `play` runs the text of a recording
 /// against a new cluster under the given rules.
-pub fn check_directory(directory: &Path, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
-    check_or_update(directory, std::env::var_os("UPDATE").is_some(), play)
+pub fn check_directory(directory: &Path, old: OldRules, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
+    check_or_update(directory, old, std::env::var_os("UPDATE").is_some(), play)
 }
 
-fn check_or_update(directory: &Path, is_update: bool, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
+fn check_or_update(
+    directory: &Path,
+    old: OldRules,
+    is_update: bool,
+    play: impl Fn(Rules, &str) -> Playback,
+) -> Vec<String> {
     let entries = fs::read_dir(directory).expect("cannot list the recordings");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("cannot list the recordings").path()).collect();
     paths.sort();
     let (differences, recordings): (Vec<_>, Vec<_>) =
-        paths.into_iter().partition(|path| path.extension().is_some_and(|extension| extension == EXTENSION));
+        paths.into_iter().partition(|path| path.extension().is_some_and(|extension| *extension == *old.extension()));
     assert!(!recordings.is_empty(), "{} has no recordings", directory.display());
 
     let mut problems = Vec::new();
     for path in differences {
-        if !recordings.iter().any(|recording| recording.with_extension(EXTENSION) == path) {
+        if !recordings.iter().any(|recording| recording.with_extension(old.extension()) == path) {
             problems.push(format!("{} belongs to no recording", path.display()));
         }
     }
     for path in recordings {
-        problems.extend(check_recording(&path, is_update, &play));
+        problems.extend(check_recording(&path, old, is_update, &play));
     }
     problems
 }
 
-fn check_recording(path: &Path, is_update: bool, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
+fn check_recording(path: &Path, old: OldRules, is_update: bool, play: impl Fn(Rules, &str) -> Playback) -> Vec<String> {
     let expected = fs::read_to_string(path).expect("cannot read the recording");
     let (rules, runs_twice) = match expected.lines().find_map(|line| line.strip_prefix("# rules: ")) {
         None => (NEWEST_RULES, false),
-        Some("first") => (FIRST_RULES, false),
-        Some("newest and first") => (NEWEST_RULES, true),
+        Some(name) if name == old.name => (old.rules, false),
+        Some(names) if names.strip_prefix("newest and ") == Some(old.name) => (NEWEST_RULES, true),
         Some(other) => return vec![format!("{} names unknown rules: {other}", path.display())],
     };
     let main = play(rules, &expected);
     let mut problems = Vec::from_iter(compare(path, &expected, &main.text, is_update));
 
     // A recording that runs once has no differences, so any that are still stored for it are stale.
-    let first = if runs_twice { play(FIRST_RULES, &expected).exchanges } else { Vec::new() };
-    assert!(!runs_twice || first.len() == main.exchanges.len(), "{} has other requests", path.display());
+    let second = if runs_twice { play(old.rules, &expected).exchanges } else { Vec::new() };
+    assert!(!runs_twice || second.len() == main.exchanges.len(), "{} has other requests", path.display());
 
-    let path = path.with_extension(EXTENSION);
+    let path = path.with_extension(old.extension());
     let stored = if path.exists() { fs::read_to_string(&path).expect("cannot read the file") } else { String::new() };
     let mut stored_reasons = parse_reasons(&stored);
     let mut differences = String::new();
-    for (number, (old, new)) in (1..).zip(first.iter().zip(&main.exchanges)) {
+    for (number, (old, new)) in (1..).zip(second.iter().zip(&main.exchanges)) {
         if old.response == new.response {
             continue;
         }
@@ -89,7 +112,7 @@ fn check_recording(path: &Path, is_update: bool, play: impl Fn(Rules, &str) -> P
         let position = stored_reasons.iter().position(|(request, _)| *request == old.request);
         let reasons = position.map_or(UNEXPLAINED, |position| stored_reasons.remove(position).1);
         if !reasons.split(", ").all(is_reason) {
-            let difference = first_difference(&old.response, &new.response, ["first rules", "newest rules"]);
+            let difference = first_difference(&old.response, &new.response, ["old rules", "newest rules"]);
             problems.push(format!(
                 "{}: response {number} to `{}` needs a predicate or {UPGRADE_RECORD} as its reason, not \"{reasons}\". \
                  It differs at {difference}",
@@ -171,7 +194,7 @@ mod tests {
             fs::write(&differences, stored).unwrap();
         }
 
-        let problems = check_or_update(directory.path(), is_update, play);
+        let problems = check_or_update(directory.path(), OldRules::FIRST, is_update, play);
         (problems.len(), fs::read_to_string(differences).ok())
     }
 

@@ -1,7 +1,6 @@
 //! Corrections of usage, and the statements that pool owners and teams with their own indexes get.
 
 use hyper::HeaderMap;
-use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, REST, lines};
@@ -71,7 +70,6 @@ async fn invalid_adjustments_are_refused() {
     let estate = with_typo().await;
     estate.ask(400, "PUT usage/adjustments", of_web(-1)).await;
     assert_eq!(adjust(&estate, "ann", of_web(-1)).await, 403);
-    assert_eq!(adjust(&Estate::under(FIRST_RULES), "admin", of_web(-1)).await, 409);
 
     for (status, field, value) in [
         (400, "bytes", json!(i64::MIN)),

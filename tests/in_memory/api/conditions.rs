@@ -1,7 +1,6 @@
 //! `ETag`, `If-Match` and `If-None-Match`.
 
 use hyper::HeaderMap;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 
@@ -88,14 +87,4 @@ async fn if_none_match_creates_but_never_replaces() {
     for (header, status) in [(("if-match", ""), 400), (("if-match", "abc"), 400), (("if-match", "\"abc\""), 412)] {
         assert_eq!(ask(&estate, "PUT roles/r", header, &rights).await.0, status, "{header:?}");
     }
-}
-
-#[tokio::test]
-async fn before_the_upgrade_there_is_no_version() {
-    let estate = Estate::under(FIRST_RULES);
-    estate.pool("web", 10, "a").await;
-    assert_eq!((etag(&estate, "pools/web").await, estate.get("pools/web").await.get("etag")), (None, None));
-    let refusal = ask(&estate, "PATCH pools/web", ("if-match", "*"), &json!({"quota": 5})).await.2;
-    assert!(refusal["error"]["message"].as_str().unwrap().contains("cluster upgrade"), "{refusal}");
-    estate.ask(200, "PATCH pools/web", json!({"quota": 5})).await;
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use hyper::HeaderMap;
 use quartermaster_api::{Context, Limits};
-use quartermaster_core::domain::state::RULES_15;
 use quartermaster_replica::Replica;
 use quartermaster_system::identity::CurrentSigner;
 use serde_json::{Value, json};
@@ -208,8 +207,6 @@ async fn a_new_figure_needs_both_permissions() {
 async fn invalid_corrections_are_refused() {
     let estate = with_typo().await;
     estate.ask(400, "PUT usage/adjustments/slaves", request("s1", json!({"set_bytes": 8}))).await;
-    let old = refused(&Estate::under(RULES_15), 409, "s1", json!({"set_bytes": 8})).await;
-    assert!(old.contains("correcting a slave's usage") && old.contains("upgrade"), "{old}");
 
     for (status, slave, fields) in [
         (400, "s1", json!({})),

@@ -6,7 +6,6 @@ use hyper::HeaderMap;
 use quartermaster_api::Needs;
 use quartermaster_api::native::routes::ROUTES;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_replica::Page;
 use serde_json::{Value, json};
 
@@ -264,10 +263,8 @@ async fn a_label_stays_on_one_line_in_the_attention_list() {
 
 #[tokio::test]
 async fn slaves_and_sources_have_bindings_of_their_own() {
-    let (estate, old) = (Estate::new(), Estate::under(FIRST_RULES));
+    let estate = Estate::new();
     let user = json!({"name": "w", "password": PASSWORD, "roles": ["reporter"], "source": "lm"});
-    old.ask(409, "POST users", user.clone()).await;
-    old.ask(200, "PATCH users/admin", json!({"source": null})).await;
     let mut before = estate.ask(201, "POST users", user).await;
     assert_eq!(before["source"], "lm");
     estate.ask(400, "PATCH users/w", json!({"source": "a/b"})).await;

@@ -2,7 +2,6 @@
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::RULES_8;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
 
@@ -153,29 +152,4 @@ async fn short_lived_slaves_raise_nothing_displace_nobody_and_expire() {
         }
         assert_eq!(estate.get("slaves?limit=1").await["total"], slaves);
     }
-}
-
-#[tokio::test]
-async fn nothing_about_gates_is_stored_before_the_upgrade() {
-    let estate = Estate::under(RULES_8);
-    estate.pool("web", 100, "web@*").await;
-    report_transient(&estate, ["web@a".to_owned()].into_iter(), 1);
-    estate.at(HOUR);
-    assert_eq!(estate.get("slaves/web@a").await["state"], "silent");
-
-    for (request, body) in [
-        ("PATCH pools/web", json!({"warn_only": true})),
-        ("PUT pools/web/opening", json!({})),
-        ("DELETE pools/web/opening", json!({})),
-        ("POST agents", enforcing("web", "web@a", "closed")),
-        ("DELETE agents/a", json!({})),
-    ] {
-        let error = estate.ask(409, request, body).await.to_string();
-        assert!(error.contains("cluster upgrade"), "{error}");
-    }
-    let headroom = estate.ask(200, "POST headroom", json!({})).await;
-    assert_eq!(
-        json!([headroom["tracks_agents"], headroom["pools"]["web"]["gate"]["budget_bytes"]]),
-        json!([false, 100])
-    );
 }

@@ -3,7 +3,7 @@
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES, RULES_10};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
 use serde_json::{Value, json};
 
 use super::adjustments::adjust;
@@ -182,11 +182,4 @@ async fn late_usage_goes_to_its_local_day_and_to_the_pool_of_that_day() {
     ] {
         assert_eq!(submit(&estate, "admin", json!({"report": report(sequence, time, 5)})).await, expected);
     }
-}
-
-#[tokio::test]
-async fn older_rules_neither_offer_nor_accept_late_usage() {
-    let estate = Estate::under(FIRST_RULES);
-    assert_eq!(estate.ask(200, "POST headroom", json!({"slaves": []})).await["late_usage"], Value::Null);
-    estate.ask(409, "POST usage/late", json!({"reports": [{"report": report(1, START, 5)}]})).await;
 }

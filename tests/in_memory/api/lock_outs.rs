@@ -92,12 +92,7 @@ async fn a_new_password_or_account_ends_a_lock_out() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unlocking_requires_manage_users_and_newer_rules() {
-    let cluster = Cluster::under(FIRST_RULES);
-    create(&cluster, "ann").await;
-    let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users/ann/unlock", "").await;
-    assert!(status == 409 && text.contains("requires an upgrade of every node"), "{status} {text}");
-
+async fn unlocking_requires_manage_users() {
     let cluster = Cluster::new();
     create(&cluster, "ann").await;
     assert_eq!(cluster.ask_as("ann", "POST", "/api/v1/users/ann/unlock", "").await.0, 403);

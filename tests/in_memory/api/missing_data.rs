@@ -1,7 +1,6 @@
 //! The list of slaves with missing data, in statements, the renewal view and `status`.
 
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::RULES_10;
 use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
 
@@ -255,10 +254,4 @@ async fn invalid_or_too_many_notices_are_refused() {
         }
         estate.ask_as("single", status, "POST notices", json!({"notices": notices})).await;
     }
-}
-
-#[tokio::test]
-async fn notices_need_rules_11() {
-    let estate = Estate::under(RULES_10);
-    estate.ask(409, "POST notices", json!({"notices": [notice("web-1", "gap")]})).await;
 }

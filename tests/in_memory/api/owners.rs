@@ -1,7 +1,6 @@
 //! Tests for the owners of pools, who see their pools and slaves without the `view` permission.
 
 use quartermaster_api::{DialectId, Needs};
-use quartermaster_core::domain::state::RULES_7;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};
@@ -107,15 +106,9 @@ async fn ownership_ends_with_the_group_or_the_pool() {
 }
 
 #[tokio::test]
-async fn choosing_an_owner_needs_the_view_right_and_the_upgrade() {
+async fn choosing_an_owner_needs_the_view_right() {
     let estate = owned().await;
     estate.ask(200, "PUT roles/editor", json!({"rights": ["edit_pools"]})).await;
     estate.ask(200, "PATCH users/ann", json!({"roles": ["editor"]})).await;
     estate.ask_as("ann", 403, "PATCH pools/secret", json!({"owner": "team"})).await;
-
-    let estate = Estate::under(RULES_7);
-    estate.pool("web", 10, "web-1").await;
-    let refusal = estate.ask(409, "PATCH pools/web", json!({"owner": "team"})).await;
-    assert!(refusal["error"]["message"].as_str().unwrap().contains("cluster upgrade"), "{refusal}");
-    estate.ask(200, "PATCH pools/web", json!({"owner": null})).await;
 }

@@ -4,7 +4,6 @@ use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::RULES_7;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
@@ -214,14 +213,4 @@ async fn a_new_type_does_not_inherit_the_rules_of_a_removed_one() {
     estate.ask(204, "DELETE seats/sim/binding", json!({})).await;
     let sim = bind(&estate, 200, "sim", 0).await;
     assert_eq!((&sim["kept"], &sim["rules"]["per_user"]), (&json!(0), &Value::Null));
-}
-
-#[tokio::test]
-async fn binding_requires_an_upgraded_cluster() {
-    let estate = Estate::under(RULES_7);
-    read(&estate, 2, 0, json!({})).await;
-    let body = json!({"source": "eda", "feature": "simulator"}).to_string();
-    let (_, text) = estate.cluster.ask_as("admin", "PUT", "/api/v1/seats/sim/binding", &body).await;
-    assert!(text.contains("binding seat types"), "{text}");
-    assert!(estate.cluster.in_memory.view().state.seats.is_empty());
 }

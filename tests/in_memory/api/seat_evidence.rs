@@ -4,7 +4,7 @@ use hyper::HeaderMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::{RULES_9, RULES_10, RULES_11, RULES_12};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_testkit::world::seats;
 use quartermaster_types::api::Seat;
 use serde_json::{Value, json};
@@ -269,9 +269,9 @@ async fn an_unused_seat_is_not_passed_on_after_a_lost_race() {
 }
 
 #[tokio::test]
-async fn an_unused_licensed_seat_keeps_its_place_under_rules_11_unless_it_was_borrowed() {
-    for (rules, is_borrowed, position) in [(RULES_10, false, 2), (RULES_11, false, 1), (RULES_11, true, 2)] {
-        let estate = bound_under(rules, 1).await;
+async fn an_unused_licensed_seat_keeps_its_place_unless_it_was_borrowed() {
+    for (is_borrowed, position) in [(false, 1), (true, 2)] {
+        let estate = bound_under(NEWEST_RULES, 1).await;
         estate.install(seats("cad", "cad", 1, 0));
         estate.ask(200, "PATCH seats/cad", json!({"borrow_seats": 1})).await;
         let request = |client: &str| json!({"type": "cad", "client": client, "queue": true});
@@ -287,8 +287,8 @@ async fn an_unused_licensed_seat_keeps_its_place_under_rules_11_unless_it_was_bo
         assert_checkpoint_round_trips(&estate);
 
         let again = estate.ask(202, "POST sessions", request("a")).await;
-        assert_eq!(again["position"], position, "rules {rules}");
-        assert_eq!(again["keeps_places"] == true, rules == RULES_11);
+        assert_eq!(again["position"], position);
+        assert_eq!(again["keeps_places"], true);
     }
 }
 
@@ -311,8 +311,6 @@ async fn lease_minutes(estate: &Estate, seat_type: &str, asks_for_short: bool) -
 
 #[tokio::test]
 async fn a_short_lease_only_replaces_the_default_of_a_bound_type_on_request() {
-    assert_eq!(lease_minutes(&bound_under(RULES_9, 9).await, "sim", true).await, 15);
-
     let estate = bound_under(RULES_10, 9).await;
     estate.install(seats("cad", "cad", 1, 0));
     assert_eq!(lease_minutes(&estate, "sim", true).await, 2);

@@ -1,6 +1,5 @@
 //! Tests for what is concluded about sources: verdicts, shared licenses, and one attention item per cause.
 
-use quartermaster_core::domain::state::RULES_7;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
@@ -56,18 +55,6 @@ async fn a_verdict_outlasts_failed_readings_and_restarts() {
     let source = estate.get("sources/s").await;
     assert_eq!((&source["state"], &source["verdict"]), (&json!("ok"), &Value::Null));
     assert_eq!(attention(&estate).await, ["source_counter_fell source s: m fell from 130 u before the end of its day"]);
-}
-
-#[tokio::test]
-async fn before_rules_8_a_violation_is_a_problem_and_a_counter_keeps_its_last_value() {
-    let estate = Estate::under(RULES_7);
-    post(&estate, "s", reading(9, &warned(1))).await;
-    post(&estate, "s", reading(4, &warned(5))).await;
-    let source = estate.get("sources/s").await;
-    assert_eq!((&source["problem"], &source["verdict"]), (&json!("violation"), &Value::Null));
-    assert_eq!(lines(&estate.get("sources/s/days").await["items"], &["used"]), ["4"]);
-    post(&estate, "e", reading(9, &json!({"estimated": ["m"]}))).await;
-    assert_eq!(estate.get("sources/e").await["meters"][0]["used"], Value::Null);
 }
 
 #[tokio::test]

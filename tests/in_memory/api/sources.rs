@@ -1,6 +1,5 @@
 //! Tests for sources: the history of readings, and attention items.
 
-use quartermaster_core::domain::state::FIRST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
@@ -96,7 +95,6 @@ async fn a_shared_license_is_listed_once_with_the_sum_of_its_use() {
 #[tokio::test]
 async fn wrong_reports_are_refused() {
     let (estate, failed) = (Estate::new(), json!({"kind": "redis", "problem": "error"}));
-    Estate::under(FIRST_RULES).ask(409, "POST sources/a/readings", failed.clone()).await;
     let meter = |name: String| json!({"name": name, "unit": "nodes", "daily": false});
     let with = |meters: Vec<Value>| json!({"kind": "redis", "licenses": [], "meters": meters});
     for wrong in [

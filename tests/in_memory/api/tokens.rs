@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hyper::HeaderMap;
-use quartermaster_core::domain::state::RULES_7;
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -53,18 +52,6 @@ async fn a_restricted_token_creates_no_credential() {
     assert_eq!((status, &login["token"]), (200, &json!(token)), "Immuta's clients go on with the same token");
     create(&estate, json!({})).await;
     assert_eq!(lines(&estate.get("tokens").await["items"], &["kind", "restricted"]), ["api true", "api false"]);
-}
-
-#[tokio::test]
-async fn nothing_new_is_written_before_rules_8() {
-    let estate = Estate::under(RULES_7);
-    let token = create(&estate, json!({"restricted": false})).await;
-    let seq = estate.cluster.in_memory.view().state.heads.seq;
-    let refused = estate.ask(409, "POST tokens", json!({"restricted": true})).await;
-    assert!(refused.to_string().contains("requires an upgrade of every node"), "{refused}");
-    use_token(&estate, &token).await;
-    record(&estate).await;
-    assert_eq!(estate.cluster.in_memory.view().state.heads.seq, seq);
 }
 
 #[tokio::test]

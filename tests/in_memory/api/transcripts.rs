@@ -21,7 +21,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::FORMATS;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_testkit::recording::{Exchange, Playback, check_directory};
+use quartermaster_testkit::recording::{Exchange, OldRules, Playback, check_directory};
 
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};
 
@@ -35,7 +35,7 @@ fn every_transcript_still_reads_the_same() {
 
     let mut problems = Vec::new();
     for dialect in entries.filter(|path| path.is_dir()) {
-        problems.extend(check_directory(&dialect, |rules, text| {
+        problems.extend(check_directory(&dialect, OldRules::PREVIOUS, |rules, text| {
             let cluster = Cluster::under(rules);
             if dialect.ends_with("elastic") {
                 cluster.begin();

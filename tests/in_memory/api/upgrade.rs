@@ -1,16 +1,11 @@
-//! Features of newer rules are rejected with a clear error before an upgrade, and work after it.
+//! The origin of a request in its record, and the choice of a seat type at a login.
 
 use hyper::HeaderMap;
 use hyper::header::USER_AGENT;
-use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::state::FIRST_RULES;
-use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::sign;
 use serde_json::{Value, json};
 
-use super::fixture::{BEGIN, Cluster, PASSWORD, basic};
+use super::fixture::{Cluster, PASSWORD, basic};
 use super::transcripts::{license, public_key};
 
 fn headers(reason: &'static str) -> HeaderMap {
@@ -20,17 +15,6 @@ fn headers(reason: &'static str) -> HeaderMap {
     headers.insert("x-request-id", "r7".parse().expect("a value"));
     headers.insert(USER_AGENT, "curl/8".parse().expect("a value"));
     headers
-}
-
-#[tokio::test]
-async fn a_reason_is_refused_until_every_node_can_record_it() {
-    let cluster = Cluster::under(FIRST_RULES);
-    let (response, text) =
-        cluster.ask("PATCH", "/api/v1/settings", headers("order 4711"), "{\"retention_days\":40}").await;
-    assert_eq!(response.status, 409, "{text}");
-    assert!(text.contains("giving a reason requires an upgrade of every node"), "{text}");
-    let (response, _) = cluster.ask("PATCH", "/api/v1/settings", headers(""), "{\"retention_days\":40}").await;
-    assert_eq!(response.status, 200);
 }
 
 #[tokio::test]
@@ -53,35 +37,6 @@ async fn a_response_names_its_record_and_the_record_holds_the_origin() {
     }
     let (response, _) = cluster.ask("GET", "/api/v1/settings", headers("order 4711"), "").await;
     assert!(response.headers.iter().all(|(name, _)| *name != "quartermaster-record"), "a read has no record");
-}
-
-#[tokio::test]
-async fn the_claims_for_programs_are_refused_until_every_node_can_read_them() {
-    let key = SigningKey::from_pem(include_str!("transcripts/issuer.pem")).expect("a key");
-    let (id, site) = ("5f0c2f3e-8d0e-4a55-9d70-0d8b3c1f6a01", "ab".repeat(32));
-    let types: Vec<Value> = (0..17).map(|number| json!({"type": format!("t{number}"), "count": 1})).collect();
-    // This node has no certificate, so it is at no site.
-    for (claims, afterwards) in [
-        (json!({"quota": 1, "id": id, "issue": 1}), 201),
-        (json!({"seats": types}), 201),
-        (json!({"quota": 1, "sites": [site]}), 400),
-    ] {
-        let claims = ClaimsFile::parse(&claims.to_string()).expect("claims");
-        let document = sign(Format::Native, &key, claims, Moment(BEGIN)).expect("signed");
-        for (cluster, status) in [(Cluster::under(FIRST_RULES), 409), (Cluster::new(), afterwards)] {
-            cluster
-                .ask(
-                    "POST",
-                    "/api/v1/keys",
-                    headers(""),
-                    &json!({"public_key": public_key(), "label": "k"}).to_string(),
-                )
-                .await;
-            let (response, text) = cluster.ask("POST", "/api/v1/licenses", headers(""), &document).await;
-            assert_eq!(response.status, status, "{text}");
-            assert_eq!(text.contains("requires an upgrade of every node"), status == 409, "{text}");
-        }
-    }
 }
 
 #[tokio::test]

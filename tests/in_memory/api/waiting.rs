@@ -7,7 +7,7 @@ use quartermaster_core::domain::account::oidc::{Identity, OidcCommand, TrustRule
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 
@@ -116,7 +116,7 @@ fn sign_in_job(estate: &Estate, token: &str) {
 
 #[tokio::test]
 async fn a_job_whose_login_expires_while_it_waits_gets_its_seat() {
-    for rules in [RULES_8, NEWEST_RULES] {
+    for rules in [OLDEST_SERVED_RULES, NEWEST_RULES] {
         let estate = busy_estate(rules).await;
         sign_in_job(&estate, "qm_job");
         let mut waiting = Box::pin(ask(&estate, "qm_job", "POST /api/v1/sessions", checkout()));

@@ -5,14 +5,14 @@
 use std::path::Path;
 
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_testkit::recording::{Playback, check_directory};
+use quartermaster_testkit::recording::{OldRules, Playback, check_directory};
 
 use crate::script::Script;
 
 #[test]
 fn every_script_gives_its_expected_output() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/rules/scripts");
-    let problems = check_directory(&directory, play);
+    let problems = check_directory(&directory, OldRules::FIRST, play);
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 

@@ -202,7 +202,7 @@ impl BackupTask {
 /// and node 1 steps in one turn later. Node 2 waits one turn for each member, which makes three.
 fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     let backups = &state.backups;
-    if backups.every_ms == 0 || !state.rules.has_backups() || backups.running(state.now).is_some() {
+    if backups.every_ms == 0 || backups.running(state.now).is_some() {
         return None;
     }
 
@@ -296,7 +296,6 @@ fn remove_old(folder: &Path, prefix: &str, keep: usize) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use quartermaster_core::domain::cluster::backup::Backups;
-    use quartermaster_core::domain::state::RULES_6;
     use quartermaster_system::identity::{ClusterCa, NodeIdentity};
 
     use super::*;
@@ -314,7 +313,7 @@ mod tests {
         };
         let with = |last: Backup| {
             let backups = Backups { every_ms: 3_600_000, last_scheduled: Some(last), ..Backups::default() };
-            State { rules: RULES_6, backups: Arc::new(backups), now: Moment(2_000_000), ..State::default() }
+            State { backups: Arc::new(backups), now: Moment(2_000_000), ..State::default() }
         };
         let state = with(last.clone());
         let turns = [3, 1, 2].map(|node| due(&state, node, &[1, 2, 3]).expect("scheduled").0 - 4_600_000);

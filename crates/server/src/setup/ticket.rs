@@ -35,8 +35,7 @@ impl Grant {
     /// Adds the new node's certificates, which are valid for `hosts`.
     pub fn into_ticket(self, authority: &ClusterCa, hosts: &[String]) -> Result<Ticket, SetupError> {
         let Grant { granted, secret } = self;
-        // A restored cluster has a new id, but its CA keeps the original one, which is `granted.authority`. Version 0.1
-        // does not send that field.
+        // A restored cluster has a new id, but its CA keeps the original one, which is `granted.authority`.
         if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
             let cluster = granted.cluster_id;
             return Err(SetupError::invalid(format!("the CA in --operator-dir does not belong to cluster {cluster}")));

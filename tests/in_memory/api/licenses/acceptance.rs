@@ -1,16 +1,13 @@
 //! Every drop at an expiry warns until somebody accepts it. The cluster starts on 22 November, which is day 0.
 
 use quartermaster_core::domain::license::Format::{self, Immuta, Native, Nuix, Splunk};
-use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::state::RULES_14;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::{self, claims::ClaimsFile, keys::SigningKey};
-use quartermaster_testkit::world::license;
 use serde_json::{Value, json};
 
 use super::{Installed, LATER, Site, claims, warnings, with};
-use crate::api::estate::{DAY, Estate, lines};
+use crate::api::estate::DAY;
 use crate::api::fixture::{BEGIN, PASSWORD};
 
 /// The old license's last day, which is day 20.
@@ -368,12 +365,4 @@ async fn bad_requests_are_refused_and_a_mere_installer_sees_no_amounts() {
     site.estate.ask(201, "POST users", json!({"name": "buyer", "password": PASSWORD, "roles": ["buyer"]})).await;
     assert_eq!(site.estate.ask_as("buyer", 200, &path(&licenses[0].id), json!({})).await["items"], json!([]));
     assert_eq!(site.listed().await, r#"3 1 "buyer""#);
-}
-
-#[tokio::test]
-async fn before_finalizing_no_hint_offers_the_command() {
-    let estate = Estate::under(RULES_14);
-    estate.install(License { expires: Moment(BEGIN + 20 * DAY), ..license("old", 5) });
-    let items = lines(&estate.get("attention").await["items"], &["kind", "next_step", "can_accept"]);
-    assert!(items.contains(&"license_expiring install a renewal null".to_owned()), "{items:?}");
 }

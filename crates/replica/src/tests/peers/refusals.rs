@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::double::{CLUSTER, Endpoint, Keys, plain, soon};
-use crate::peers::framing::{Link, LinkError, MAX_FRAME_BYTES, MAX_GREETING_BYTES};
+use crate::peers::framing::{LinkError, MAX_FRAME_BYTES, MAX_GREETING_BYTES};
 use crate::peers::messages::{
     Append, AppendResponse, GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, PeerCall, PeerReply, Purpose, Rejection,
     Request, Response, SnapshotAnswer, SnapshotPart, WIRE_FORMAT, Welcome,

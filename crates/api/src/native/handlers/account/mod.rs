@@ -231,10 +231,8 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let slave = &request.slave;
     let idempotency_text = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
 
-    // To ask for an account without a password, the command line sends a random one with this prefix. A cluster that
-    // has not been upgraded to support such accounts stores it like any other.
-    let is_passwordless = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED)
-        && call.view().state.rules.guards_accounts();
+    // To ask for an account without a password, the command line sends a random one with this prefix.
+    let is_passwordless = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED);
     let password = if is_passwordless { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
 
     let name = request.name.trim().to_owned();

@@ -11,7 +11,6 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::check_rules_version;
 use quartermaster_types::quantity::volume;
 
 use super::period;
@@ -31,13 +30,8 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
         pool: request.pool.as_deref().map(Into::into),
         index: request.index.as_deref().map(Into::into),
         bytes: request.bytes,
-        reason: origin(&call.head)?.reason,
+        reason: required_reason(call)?,
     }));
-
-    // If the cluster needs an upgrade to support adjustments, say so first. Such a cluster lacks the data that the
-    // checks below read, so their errors would mislead.
-    check_rules_version(state.rules, &command)?;
-    required_reason(call)?;
 
     let first = adjustment::first_day(state);
     if day < first || day > state.calendar.today {

@@ -1,27 +1,18 @@
 //! Handlers for the cluster's settings and policies.
 
-use std::time::Duration;
-
 use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_presentation::convert::domain_changes;
-use quartermaster_replica::Consistency;
 use quartermaster_system::zone::is_zone;
-use tokio::time::{Instant, sleep};
 
 use crate::condition::etag;
 use crate::native::handlers::{Call, Result, bad_body, missing};
 use crate::native::schema;
 use crate::native::views::cluster::settings;
 use crate::response::Response;
-
-/// Maximum time that the response to a zone change waits for the current day's new end.
-const DAY_MOVE_TIMEOUT: Duration = Duration::from_millis(500);
-/// The polling interval during that wait.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     Ok(response(&all_settings(&call.view().state)))
@@ -42,30 +33,11 @@ pub(in crate::native) async fn change(call: &mut Call) -> Result {
         return Err(bad_body(format!("unknown time zone {zone:?}; use an IANA name such as Europe/Berlin")));
     }
 
-    let old_calendar = call.view().state.calendar;
-    // In a cluster that has not been upgraded to rules version 7, a new time zone also moves the end of the current
-    // day. The leader does that in a separate write, which the response should include.
-    let moves_day_end = !call.view().state.rules.defers_zone_changes()
-        && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
-
     let (settings, schedule) = domain_changes(&request);
     let schedule = if schedule == ChangeSchedule::default() { None } else { Some(schedule) };
     let command = Command::ChangeSettings { settings, schedule };
-    let mut view = call.submit(command, &body).await?.view;
-
-    // Wait for the leader to move the end of the current day. If both zones have the same midnight, this times out.
-    let deadline = Instant::now() + DAY_MOVE_TIMEOUT;
-    while moves_day_end && !call.head.dry_run && view.state.calendar == old_calendar && Instant::now() < deadline {
-        sleep(POLL_INTERVAL).await;
-        view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
-    }
-
-    let mut settings = all_settings(&view.state);
-    if moves_day_end && call.head.dry_run {
-        // The new end is unknown, because the leader only computes it after a real change.
-        settings.day_ends = None;
-    }
-    Ok(response(&settings))
+    let reply = call.submit(command, &body).await?;
+    Ok(response(&all_settings(&reply.view.state)))
 }
 
 fn response(settings: &schema::Settings) -> Response {

@@ -58,7 +58,7 @@ pub(super) fn open_expiries(before: &State, after: &State, shows_amounts: bool) 
     let replaced = sums(before, only_in(before, after));
     let mut added = sums(after, only_in(after, before));
     added.retain(|allowance, sum| replaced.get(allowance).is_none_or(|old| *sum > *old));
-    if added.is_empty() || !after.rules.accepts_expiries() {
+    if added.is_empty() {
         return Vec::new();
     }
 

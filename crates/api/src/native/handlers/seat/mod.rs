@@ -151,7 +151,7 @@ pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
         borrow_ms: request.borrow_ms,
     };
 
-    let order = sharing::requested_order(&call.view().state, request.order)?;
+    let order = sharing::requested_order(request.order)?;
     let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes), order };
     let reply = call.submit(Command::Seat(command), &body).await?;
     one(&reply.view.state, &name)

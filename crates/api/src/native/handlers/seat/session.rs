@@ -50,7 +50,7 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     let never_started = says_job_never_started(&call.head)?;
 
     let state = &call.view().state;
-    let ending = if never_started && state.rules.keeps_places_of_unused_seats() {
+    let ending = if never_started {
         Some(Ending::Unused)
     } else if state.seats.evidence.sessions.contains_key(&id) {
         reported
@@ -306,7 +306,7 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     };
 
     let seat_type = command.seat_type.clone();
-    let short_lease = wants_short_lease(&call.head)? && call.view().state.rules.has_short_leases();
+    let short_lease = wants_short_lease(&call.head)?;
     let submitted = call.submit(Command::Seat(SeatCommand::Checkout { request: command, short_lease }), &body).await;
     let reply = match submitted {
         Ok(reply) => reply,

@@ -80,12 +80,9 @@ fn unreachable_jobs(state: &State, only: Option<&Name>) -> Option<String> {
 
 /// Converts the `order` field of a request for the command that changes a type's rules. `None` leaves the order as it
 /// is.
-pub(super) fn requested_order(state: &State, order: Option<QueueOrder>) -> Result<Option<Order>> {
+pub(super) fn requested_order(order: Option<QueueOrder>) -> Result<Option<Order>> {
     match order {
         None => Ok(None),
-        // Until a cluster has been upgraded to support orders, it rejects every command that contains one. Its queues
-        // are always in arrival order, so the field is dropped, and the request succeeds.
-        Some(QueueOrder::Arrival) if !state.rules.has_shared_queues() => Ok(None),
         Some(QueueOrder::Arrival) => Ok(Some(Order::Arrival)),
         Some(QueueOrder::Fair) => Ok(Some(Order::Fair)),
         Some(QueueOrder::Other) => Err(bad_body("`order` must be `arrival` or `fair`")),

@@ -55,7 +55,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     }
 
     // A successful reading with `holders` is stored as a survey. The field `survey` only adds optional details.
-    let is_survey = call.view().state.rules.has_surveys() && report.holders.is_some() && report.problem.is_none();
+    let is_survey = report.holders.is_some() && report.problem.is_none();
     if !is_survey {
         report = report.without_survey();
     }
@@ -68,10 +68,6 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         (None, None, Some(_)) => None,
         _ => return Err(bad_body("a reading must contain either `licenses` and `meters`, or `problem`")),
     };
-    let has_verdicts = call.view().state.rules.has_source_verdicts();
-    if !has_verdicts {
-        report = report.without_verdict();
-    }
 
     if let Some(refusal) = refuse_other_source(call).await? {
         return Ok(refusal);
@@ -99,10 +95,9 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         sent => sent,
     };
     let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
-    let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
+    let verdict = verdict.map(verdict::stored).filter(|new| *new != *previous);
 
-    // Holders get here only if the reading failed, or the cluster cannot store surveys. They are kept for the features
-    // that a seat type is bound to.
+    // Holders get here only if the reading failed. They are kept for the features that a seat type is bound to.
     let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
     let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders };
     call.submit(Command::Source(command), &body).await.map(|_| done())

@@ -11,7 +11,6 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::health::{Advice as _, item, kinds};
-use quartermaster_replica::check_rules_version;
 use quartermaster_types::quantity::volume;
 use selection::{Selection, pool_text};
 
@@ -28,10 +27,8 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
         set: request.set_bytes,
         index: request.index.as_deref().map(Into::into),
         move_to: request.move_to.as_deref().map(Into::into),
-        reason: "".into(),
+        reason: required_reason(call)?,
     };
-    check_rules_version(call.view().state.rules, &Command::CorrectUsage(Box::new(command.clone())))?;
-    command.reason = required_reason(call)?;
     check_fields(&request)?;
 
     let Selection { usage, mut notes } = Selection::of(call.view(), &request)?;
