@@ -1,16 +1,17 @@
 """Records a release's data and interfaces as a fixture, or checks a later build against the fixtures.
 
-scripts/tool released make --binary OLD --out tests/released/VERSION
+scripts/tool released make --binary LATEST --out tests/released/VERSION
+scripts/tool released record --binary LATEST [--fixtures tests/released/VERSION …]
 scripts/tool released check --binary NEW [--fixtures tests/released/VERSION …]
 """
 
 import argparse
 from pathlib import Path
 
-from testkit import ROOT
 from testkit.tool import clean_own_environment, run_main
 
 from released import check, fixture, record
+from released.versions import FIXTURES
 
 
 def arguments() -> argparse.Namespace:
@@ -21,10 +22,12 @@ def arguments() -> argparse.Namespace:
     make = commands.add_parser("make", help="make the fixture of a released build")
     make.add_argument("--binary", type=Path, required=True, help="the released build")
     make.add_argument("--out", type=Path, required=True, help="the directory for the fixture")
-    check = commands.add_parser("check", help="open the fixture with another build and compare")
+    record = commands.add_parser("record", help="record the responses to older fixtures again, under a release's newest rules")
+    record.add_argument("--binary", type=Path, required=True, help="the released build")
+    check = commands.add_parser("check", help="open the fixtures with another build and compare")
     check.add_argument("--binary", type=Path, required=True, help="the build to check")
-    fixtures = list((ROOT / "tests" / "released").iterdir())
-    check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: all releases)")
+    for action in (record, check):
+        action.add_argument("--fixtures", type=Path, nargs="+", default=FIXTURES, help="the fixtures (default: all releases)")
     check.add_argument(
         "--fewer-repetitions", action="store_true", help="use the additions since 0.4 only with its data and the latest release's"
     )
@@ -34,11 +37,15 @@ def arguments() -> argparse.Namespace:
 def main() -> None:
     options = arguments()
     clean_own_environment()
+    binary = options.binary.resolve()
     if options.action == "make":
-        requests = fixture.make(options.binary.resolve(), options.out)
-        record.record(options.binary.resolve(), options.out, requests)
+        record.record_responses(binary, options.out, fixture.make(binary, options.out))
+        record.record_surface(binary, options.out)
+    elif options.action == "record":
+        for directory in options.fixtures:
+            record.record_responses(binary, directory, record.recorded_requests(directory))
     else:
-        check.main(options.binary.resolve(), options.fixtures, options.fewer_repetitions)
+        check.main(binary, options.fixtures, options.fewer_repetitions)
 
 
 if __name__ == "__main__":

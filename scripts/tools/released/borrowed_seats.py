@@ -1,4 +1,4 @@
-"""Borrowed seats of a site-bound license, which rules 13 free early and rules 14 keep (in the fixtures since 0.9).
+"""Borrowed seats of a site-bound license, which cannot end early (in the fixtures since 0.9).
 
 `check` runs a later build, and the other functions run the release.
 """
@@ -7,7 +7,7 @@ import json
 from typing import Any
 
 from testkit.checks import expect_equal
-from testkit.client import PASSWORD, Client
+from testkit.client import Client
 
 from released import user_files
 from released.history import DAY
@@ -30,40 +30,12 @@ def borrow(client: Client, seat: object, days: int) -> None:
     client.call(200, "POST", f"/api/v1/sessions/{seat}/borrow", {"for_ms": days * DAY})
 
 
-def take_and_borrow(client: Client, seat_type: str, name: str) -> Any:
-    seat = client.call(201, "POST", "/api/v1/sessions", {"type": seat_type, "client": name})["seat"]
-    borrow(client, seat, days=6)
-    return seat
-
-
 def sessions(client: Client, seat_type: str) -> Any:
     return client.call(200, "GET", f"/api/v1/sessions?type={seat_type}")["items"]
 
 
-def end_early(client: Client, seat_type: str) -> None:
-    """Ends three borrowed seats of a new type with a return, a release and a logout, and shortens a fourth."""
-    install(client, seat_type)
-    returned = take_and_borrow(client, seat_type, "returned")
-    client.call(204, "DELETE", f"/api/v1/sessions/{returned}")
-    released = take_and_borrow(client, seat_type, "released")
-    client.call(204, "POST", f"/api/v1/sessions/{released}/release", {"even_borrowed": True})
-
-    login = {"username": "admin", "password": PASSWORD, "licenseShortName": seat_type}
-    token = client.call(201, "PUT", "/svc/authenticatedUsers/login", login, "nobody")["authToken"]
-    [session] = sessions(client, seat_type)
-    borrow(client, session["seat"], days=6)
-    client.call(200, "DELETE", "/svc/authenticatedUsers/admin", who="nobody", nuix_auth_token=token)
-    expect_equal(sessions(client, seat_type), [], "the borrowed seats that remain")
-
-    shortened = take_and_borrow(client, seat_type, "shortened")
-    [before] = sessions(client, seat_type)
-    borrow(client, shortened, days=2)
-    [after] = sessions(client, seat_type)
-    expect_equal(after["ends"] < before["ends"], True, "whether a shorter borrow ends earlier")
-
-
-def keep(client: Client, seat_type: str) -> None:
-    """Sends the requests of `end_early` for one borrowed seat of a new type, and checks that they leave its end unchanged."""
+def try_to_end_early(client: Client, seat_type: str) -> None:
+    """Checks that a return, a release, a shorter borrow and a logout leave the end of a new borrowed seat unchanged."""
     install(client, seat_type)
     taken = client.call(201, "POST", "/api/v1/sessions", {"type": seat_type, "client": "shortened", "token": True})
     seat = taken["seat"]
@@ -75,13 +47,6 @@ def keep(client: Client, seat_type: str) -> None:
     borrow(client, seat, days=2)
     client.call(200, "DELETE", "/svc/authenticatedUsers/admin", who="nobody", nuix_auth_token=taken["token"])
     expect_equal([one["ends"] for one in sessions(client, seat_type)], [before["ends"]], "the end of a seat that stays borrowed")
-
-
-def try_to_end_early(client: Client, seat_type: str) -> None:
-    if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 14:
-        keep(client, seat_type)
-    else:
-        end_early(client, seat_type)
 
 
 def make(client: Client) -> None:

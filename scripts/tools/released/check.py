@@ -1,11 +1,10 @@
-"""Opens a release's fixture with a later build, and checks that its data and interfaces still work."""
+"""Opens a release's fixture with a later build, and checks its data. The latest release's interfaces must also still work."""
 
 import json
 import multiprocessing
 import os
-import re
-from collections.abc import Iterable, Iterator
-from datetime import datetime, timedelta
+import shutil
+from collections.abc import Iterable
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -13,17 +12,14 @@ from typing import Any
 
 from testkit.checks import Problem, wait_until
 from testkit.client import Client
-from testkit.compat import UTC, parse_toml
+from testkit.compat import parse_toml
 from testkit.legacy import local
 from testkit.process import Daemon, run
-from testkit.web import Response
 
 from released import (
-    early_renewals,
-    exceptions,
+    breaks,
     exits,
     pair,
-    questions,
     rules_8,
     rules_9,
     rules_10,
@@ -36,24 +32,16 @@ from released import (
     surface,
     user_files,
 )
-from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import correct_surface, corrected, without_missing_data
+from released.answers import response_differences
+from released.compare import differences
 from released.opened import RunningFixture, open_fixture, unpack
-from released.record import parse_body, read_surface, scraped_metrics
-from released.versions import Version, version_of
+from released.record import read_surface, recorded_requests
+from released.versions import FIXTURES, version_of
 
 MAX_DIFFERENCES_SHOWN = 5
 RELEASES_PER_CORE = 2
 """The number of releases that are checked at once. A check spends much of its time waiting for nodes."""
 SETTLE_SECONDS = 20
-FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
-LOCAL_ITEMS = ("upgrade", "disk_fills_up", "disk_nearly_full", "merges_skipped", "node_overloaded")
-"""The items of /attention that describe the unfinished upgrade or this machine, and not a release's data."""
-EXPIRY_DATE = re.compile(r"(expires in \w+|expired \w+ ago) \([-\d]+T[\d:.]+Z\)")
-RECORDED_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
-"""The cluster time in the first release's recorded responses."""
-LATE_SECONDS = 120
-"""How much later the time in a new response can be. The node steps to its system clock, which is a minute ahead."""
 
 
 class Verdict:
@@ -63,6 +51,7 @@ class Verdict:
         self.subject = ""
         self.passed = 0
         self.failures: list[str] = []
+        self.used_breaks: set[breaks.Break] = set()
 
     def judge(self, description: str, problems: Iterable[object]) -> None:
         """Records a check, which passes if there are no problems."""
@@ -75,43 +64,34 @@ class Verdict:
     def expect(self, description: str, expected: object, found: object) -> None:
         self.judge(description, [] if expected == found else [f"{found!r}, not {expected!r}"])
 
-
-def expected_responses(directory: Path) -> list[questions.Question]:
-    """Returns a release's recorded requests and responses, with the corrections that later builds have made."""
-    requests = json.loads((directory / "answers.json").read_text(encoding="utf-8"))
-    return [corrected(recorded, version_of(directory)) for recorded in requests]
-
-
-def expected_surface(directory: Path) -> dict[str, Any]:
-    """Returns a release's recorded surface, with the corrections that later builds have made."""
-    promised: dict[str, Any] = json.loads((directory / "surface.json").read_text(encoding="utf-8"))
-    correct_surface(promised, version_of(directory))
-    return promised
+    def compare(self, description: str, differences: Iterable[object]) -> None:
+        """Records a check of a response or an interface, which passes if each difference is a listed break."""
+        problems = []
+        for difference in differences:
+            if listed := breaks.find(f"{description}: {difference}"):
+                self.used_breaks.add(listed)
+            else:
+                problems.append(difference)
+        self.judge(description, problems)
 
 
 def check(verdict: Verdict, binary: Path, directory: Path) -> None:
     """Opens all of a release's archives, and compares its responses and interfaces."""
     release = version_of(directory)
-    requests = expected_responses(directory)
-    promised = expected_surface(directory)
+    requests = recorded_requests(directory)
 
     with open_fixture(binary, directory) as fixture:
-        if release == (0, 1):
-            responses = [as_recorded(response) for response in fixture.responses(requests)]
-        else:
-            Client(fixture.node, fixture.home).wait_for_clock()
-            responses = fixture.responses(requests)
-        for recorded, response in zip(requests, responses, strict=True):
-            verdict.judge(
-                f"{recorded['method']} {recorded['path']} as {recorded['as']}", response_differences(recorded, response, release)
-            )
+        Client(fixture.node, fixture.home).wait_for_clock()
+        for recorded, response in zip(requests, fixture.responses(requests), strict=True):
+            description = f"{recorded['method']} {recorded['path']} as {recorded['as']}"
+            verdict.compare(description, response_differences(recorded, response))
 
-        check_exit_codes(verdict, promised["exit_codes"], fixture)
-        if FLUSH_METRIC in promised["metrics"]:
-            # An optimized build gets here before its first flush, which creates the metric.
-            wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(fixture))
-        # Reading the commands starts the binary hundreds of times.
-        check_surface(verdict, promised, read_surface(fixture, with_commands="commands" in promised))
+        if release == version_of(FIXTURES[-1]):
+            promised = json.loads((directory / "surface.json").read_text(encoding="utf-8"))
+            check_exit_codes(verdict, promised["exit_codes"], fixture)
+            check_surface(verdict, promised, read_surface(fixture))
+        elif release >= (0, 2):
+            check_exit_codes(verdict, {command: code for code, command in exits.SIGNED_FILE_CASES}, fixture)
 
         check_writes(verdict, fixture)
         check_finalizing(verdict, fixture)
@@ -126,8 +106,7 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
 
     with open_fixture(binary, directory, archives=("killed",)) as fixture:
         check_killed_node(verdict, fixture)
-        unpack(directory / "node.tar.gz", fixture.home, "operator")
-        check_rescue(verdict, fixture)
+        check_rescue(verdict, fixture, directory)
 
     if release >= (0, 4):
         with TemporaryDirectory(prefix="quartermaster-released-") as folder:
@@ -136,7 +115,7 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
 
 
 def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
-    """Uses what version 0.4 and later ones added, under both the release's rules and the newest ones."""
+    """Uses what version 0.4 and later ones added, both before and after the upgrade is finalized."""
     release = version_of(directory)
     for finalize in (False, True):
         with open_fixture(binary, directory, archives=("node", "user")) as fixture:
@@ -165,74 +144,22 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 rules_16.check(verdict.expect, client)
 
 
-def as_recorded(response: Response) -> Response:
-    """Replaces the current cluster time in a response with the recorded one."""
-    text = response.text
-    for late in range(1, LATE_SECONDS):
-        moment = RECORDED_TIME + timedelta(seconds=late)
-        text = text.replace(moment.isoformat(), RECORDED_TIME.isoformat())
-        text = text.replace(f"{moment.timestamp():.0f}", f"{RECORDED_TIME.timestamp():.0f}")
-    return response._replace(text=text)
-
-
-def attention_key(item: dict[str, Any]) -> tuple[str, str, str]:
-    return item["kind"], item.get("name") or "", item.get("text", "")
-
-
-def response_differences(recorded: questions.Question, response: Response, release: Version) -> Iterator[Difference]:
-    """Yields the differences between a response and the recorded one."""
-    yield from differences(recorded["status"], response.status, "status")
-    yield from differences(recorded["kind"], response.content_type, "content type")
-
-    old, new = recorded["answer"], parse_body(response)
-    if release in exceptions.MISSING_DATA:
-        new = without_missing_data(new)
-    if release in exceptions.EARLY_RENEWALS and re.search("/(attention|forecast|messages)", recorded["path"]):
-        new = early_renewals.without_restored_warnings(new)
-    if recorded["path"] == "/api/v1/attention" and response.status == 200:
-        new["items"] = [item for item in new["items"] if item["kind"] not in LOCAL_ITEMS]
-        if release in exceptions.UNDATED_EXPIRIES:
-            for item in new["items"]:
-                item["text"] = EXPIRY_DATE.sub(r"\1", item["text"])
-        if release in exceptions.UNNAMED_SILENCE:
-            for item in new["items"]:
-                if item["kind"] == "slave_silent":
-                    item["text"] = item["text"].partition(", most recently ")[0]
-        if release in exceptions.ATTENTION_ORDER:
-            # These releases did not rank the items by urgency.
-            old = {**old, "items": sorted(old["items"], key=attention_key)}
-            new["items"].sort(key=attention_key)
-
-    is_native = recorded["path"].startswith("/api/v1/") or recorded["path"] == "/nothing"
-    if is_native and "json" in recorded["kind"] and release in exceptions.WORDING:
-        old, new = without_wording(old), without_wording(new)
-    if "text/csv" in recorded["kind"] and release in exceptions.APPENDED_COLUMNS:
-        # New columns go at the end.
-        new = [next((row for row in old if line.startswith(f"{row},")), line) for line in new]
-
-    is_text = "json" not in recorded["kind"] and isinstance(old, list) and isinstance(new, list)
-    yield from lost_lines(old, new) if is_text else differences(old, new)
-
-
 def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:
-    # Only the latest release keeps its commands, settings and OpenAPI document, which contain those of the earlier ones.
     for part in ("commands", "settings", "metrics"):
-        for name, details in old.get(part, {}).items():
-            verdict.judge(f"{part}: {name}", surface.lost({name: details}, new[part]))
-    if "openapi" not in old:
-        return
+        for name, details in old[part].items():
+            verdict.compare(f"{part}: {name}", surface.lost({name: details}, new[part]))
 
     before, after = old["openapi"], new["openapi"]
-    verdict.judge("openapi: requests need no more than before", surface.new_requirements(before, after))
-    verdict.judge("openapi: schemas", surface.lost_schemas(before, after))
+    verdict.compare("openapi: requests need no more than before", surface.new_requirements(before, after))
+    verdict.compare("openapi: schemas", surface.lost_schemas(before, after))
     for path, methods in before["paths"].items():
-        verdict.judge(f"openapi: {path}", surface.lost({path: methods}, after["paths"]))
+        verdict.compare(f"openapi: {path}", surface.lost({path: methods}, after["paths"]))
 
 
 def check_exit_codes(verdict: Verdict, codes: dict[str, int], fixture: RunningFixture) -> None:
     found = exits.exit_codes(fixture.binary, fixture.node.api, fixture.home, fixture.clock, list(codes))
     for (command, code), now in zip(codes.items(), found, strict=True):
-        verdict.expect(f"exit code of quartermaster {command}", code, now)
+        verdict.compare(f"exit code of quartermaster {command}", differences(code, now))
 
 
 def check_writes(verdict: Verdict, fixture: RunningFixture) -> None:
@@ -303,10 +230,14 @@ def check_restore(verdict: Verdict, fixture: RunningFixture) -> None:
     check_newest_rules(verdict, "after a restore", client)
 
 
-def check_rescue(verdict: Verdict, fixture: RunningFixture) -> None:
-    """Checks that a cluster can be rescued from a node whose upgrade was not finalized."""
-    client = Client(fixture.node, fixture.home)
+def check_rescue(verdict: Verdict, fixture: RunningFixture, directory: Path) -> None:
+    """Checks that a cluster can be rescued from a killed node that has never run this build."""
     fixture.node.kill()
+    shutil.rmtree(fixture.node.data)
+    unpack(directory / "killed.tar.gz", fixture.home, "node")
+    unpack(directory / "node.tar.gz", fixture.home, "operator")
+
+    client = Client(fixture.node, fixture.home)
     client.offline(0, "cluster", "rescue", "--data-dir", fixture.node.data, "--operator-dir", fixture.home / "operator", "--yes")
     fixture.node.start()
     verdict.expect("reports after a rescue", 20_100, client.call(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
@@ -394,6 +325,11 @@ def main(binary: Path, releases: list[Path], omits_repetitions: bool) -> None:
         for verdict in pool.starmap(check_in_worker, tasks, chunksize=1):
             total.passed += verdict.passed
             total.failures += verdict.failures
+            total.used_breaks |= verdict.used_breaks
         pool.close()
         pool.join()
+
+    total.judge("breaks that the changelog does not mention", breaks.unannounced())
+    if len(releases) == len(FIXTURES):
+        total.judge("breaks that match no difference", set(breaks.BREAKS) - total.used_breaks)
     print_verdict(total)

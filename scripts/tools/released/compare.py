@@ -1,23 +1,11 @@
 """Compares a recorded response with a current one. Fields may be added, but not removed or changed."""
 
-import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 VARIES = "<varies>"
 """Marks a recorded value that changes from run to run. The field must exist, but can have any value."""
 ABSENT = "<absent>"
-ERROR_TEXTS = (".error.message", ".error.hint", ".refusal.message", ".explanation.rule")
-"""Programs rely on the `code` and `numbers` beside these texts."""
-SENTENCES = (
-    ".text",
-    ".notes",
-    ".next_step",
-    ".problems",
-    ".explanation.since",
-    ".explanation.would_pass_if",
-    ".explanation.note",
-)
 
 
 class Difference(NamedTuple):
@@ -62,19 +50,6 @@ def differences(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
             yield from differences(*pair, f"{path}[{number}]")
     elif not is_same(old, new):
         yield Difference(path, old, new)
-
-
-def without_wording(response: Any, path: str = "") -> Any:
-    """Returns a response of our own API with each sentence reduced to its numbers, because wording may change."""
-    if isinstance(response, dict):
-        return {key: without_wording(value, f"{path}.{key}") for key, value in response.items()}
-    if isinstance(response, list):
-        return [without_wording(value, path) for value in response]
-    if not isinstance(response, str) or response == VARIES:
-        return response
-    if path.endswith(ERROR_TEXTS):
-        return VARIES
-    return " ".join(sorted(set(re.findall(r"\d+", response)))) if path.endswith(SENTENCES) else response
 
 
 def lost_lines(old: list[str], new: list[str]) -> Iterator[Difference]:

@@ -12,7 +12,7 @@ from released.rules_8 import PERIOD
 from released.user_files import Expect
 
 WITHDRAWN = "corrected-withdrawn"
-"""It has exceeded its quota on five days. One figure was set within the quota, which has ended the violation, and one above it."""
+"""It has five overages. One figure was set within the quota, which has ended the violation, and another one above it."""
 AVOIDED = "corrected-avoided"
 """Its only overage was corrected before the day ended."""
 UNDONE = "corrected-undone"

@@ -16,7 +16,6 @@ CASES = [
     (0, "pool list -o json {client}"),
     (0, "status {client}"),
     (0, "health readyz {client}"),
-    (0, "license inspect {home}/licenses/enterprise.license --key {home}/issuer/first.pub"),
     (1, "serve --data-dir {home}/node"),
     (2, "pool list --colour red"),
     (2, "license sign --key {home}/nothing.pem --claims {home}/nothing.json"),
@@ -33,6 +32,7 @@ CASES = [
 ]
 """Each expected exit code, with a command that causes it."""
 SIGNED_FILE_CASES = [
+    (0, "license inspect {home}/licenses/enterprise.license --key {home}/issuer/first.pub"),
     (0, "backup verify {home}/signed/cluster.backup --ca {ca}"),
     (0, "report verify {home}/signed/report.tar --ca {ca} --checkpoint {home}/signed/position.txt"),
     (0, "journal verify --ca {ca} --checkpoint {home}/signed/position.txt {client}"),
@@ -40,7 +40,7 @@ SIGNED_FILE_CASES = [
     (6, "report verify {home}/signed/cluster.backup --ca {ca}"),
     (6, "backup verify {home}/signed/report.tar --ca {ca}"),
 ]
-"""Further cases for the files that a cluster signs (since 0.2)."""
+"""Further cases for signed files, which are checked with the files of every release since 0.2."""
 
 
 NO_QUORUM = {"error": {"code": "unavailable", "message": "no quorum", "numbers": {}, "hint": "", "done": "no"}}

@@ -1,4 +1,4 @@
-"""Runs a released build, and archives the data of its node and agent as a fixture for later builds."""
+"""Runs the latest release, and archives the data of its node and agent as a fixture for later builds."""
 
 import json
 import time
@@ -10,7 +10,7 @@ from typing import Any
 from testkit.checks import Problem, say, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.clock import CLOCK_FORMAT, Clock, parse_clock
-from testkit.node import Node, is_at_least, is_first_release
+from testkit.node import Node
 from testkit.process import Daemon, run
 
 from released import (
@@ -35,7 +35,7 @@ from released import (
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
 """The start of the history. It is chosen to include the day that has only 23 hours in Europe/Berlin."""
-NODE_FILES = ("node", "operator", "issuer", "licenses", "admin.password", "credentials.json")
+NODE_FILES = ("node", "operator", "issuer", "licenses", "admin.password", "credentials.json", "signed", identities.FOLDER)
 SERVE = """\
 # Every setting that can stand beside the others; {home} is where the fixture was unpacked.
 listen = "127.0.0.1:8089"
@@ -56,19 +56,15 @@ shutdown_delay_ms = 0
 drain_timeout_ms = 10000
 log = "info,openraft=error"
 log_format = "json"
-"""
-SERVE_RULES_6 = """\
 backup_folder = "{home}/backups"
 trusted_proxy = ["192.0.2.0/24"]
 peer_address = []
+prepared = "{home}/prepared.node"
+machine = "rack-1"
+drop_when_full = true
+initial_retention_bytes = 8589934592
 """
-"""The settings that version 0.2 added."""
-SERVE_PREPARED = 'prepared = "{home}/prepared.node"\n'
-"""The setting that version 0.3 added. As with the packaged service, the file need not be there."""
-SERVE_RULES_8 = f"drop_when_full = true\ninitial_retention_bytes = 8589934592\n{identities.JOBS_PROVIDER}"
-"""The settings that version 0.4 added."""
-SERVE_RULES_9 = 'machine = "rack-1"\n'
-"""The setting that version 0.5 added."""
+"""A node's settings. As with the packaged service, the prepared file need not be there."""
 AGENT = """\
 # The agent runs in this file's directory, wherever that is: watched paths must be absolute.
 slave = "AGENT-1"
@@ -116,43 +112,30 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
     out.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
-        is_first, has_user_files = is_first_release(binary), is_at_least(binary, (0, 3))
-        clock = Clock(home / "clock", BEGIN if is_first else prelude.BEGIN)
+        clock = Clock(home / "clock", prelude.BEGIN)
         (home / "backups").mkdir()
-        flags = ["--plain-peers"] if is_first else ["--plain-peers", f"--backup-folder={home}/backups"]
-        has_rules_8 = is_at_least(binary, (0, 4))
-        if has_rules_8:
-            flags.append(f"--config={identities.configure(home)}")
-            pair.make(binary, home)
-            pack(out / "pair.tar.gz", home, (pair.FOLDER,))
+        flags = ["--plain-peers", f"--backup-folder={home}/backups", f"--config={identities.configure(home)}"]
+        pair.make(binary, home)
+        pack(out / "pair.tar.gz", home, (pair.FOLDER,))
 
         node = Node(binary, home / "node", home / "node.log", clock, flags)
         client = Client(node, home)
-        requests = run_history(client, is_first, has_user_files, has_rules_8)
+        requests = run_history(client)
 
-        settings = SERVE + ("" if is_first else SERVE_RULES_6) + (SERVE_PREPARED if has_user_files else "")
-        if is_at_least(binary, (0, 5)):
-            settings += SERVE_RULES_9
-        provider_files = []
-        if has_rules_8:
-            settings += SERVE_RULES_8
-            provider_files.append(identities.FOLDER)
-        (out / "serve.toml").write_text(settings, encoding="utf-8")
-
-        pack(out / "node.tar.gz", home, NODE_FILES if is_first else (*NODE_FILES, "signed", *provider_files))
+        (out / "serve.toml").write_text(SERVE + identities.JOBS_PROVIDER, encoding="utf-8")
+        pack(out / "node.tar.gz", home, NODE_FILES)
         pack(out / "agent.tar.gz", home, ("agent",))
-        if has_user_files:
-            pack(out / "user.tar.gz", home, (user_files.FOLDER,))
+        pack(out / "user.tar.gz", home, (user_files.FOLDER,))
 
         kill(client)
-        pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json", *provider_files))
+        pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json", identities.FOLDER))
         (out / "clock").write_text(f"{clock.now() + timedelta(minutes=1):{CLOCK_FORMAT}}\n", encoding="utf-8")
         if client.failures:
             raise Problem("\n".join(["not as expected:", *client.failures]))
     return requests
 
 
-def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_8: bool) -> list[questions.Question]:
+def run_history(client: Client) -> list[questions.Question]:
     """Creates a cluster, runs it through the history, and stops it. Returns the requests to record."""
     node, home, clock = client.node, client.home, client.clock
     client.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
@@ -160,23 +143,12 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
     begin += ["--zone", "Europe/Berlin", "--peer", node.peer, "--api", node.api, "--host", "127.0.0.1"]
     client.offline(0, *begin, "--admin-password-file", client.password_file)
 
-    has_rules_9 = is_at_least(node.binary, (0, 5))
-    has_rules_10 = is_at_least(node.binary, (0, 6))
-    has_rules_11 = is_at_least(node.binary, (0, 7))
-    has_rules_12 = is_at_least(node.binary, (0, 8))
-    has_rules_13 = is_at_least(node.binary, (0, 9))
-    has_rules_14 = is_at_least(node.binary, (0, 10))
-    has_rules_15 = is_at_least(node.binary, (0, 11))
-    has_rules_16 = is_at_least(node.binary, (0, 12))
     agent = None
     try:
         node.start()
-        if not is_first:
-            prelude.live(client)
-        if has_rules_9:
-            rules_9.begin(client)
-        if has_rules_12:
-            rules_12.begin(client)
+        prelude.live(client)
+        rules_9.begin(client)
+        rules_12.begin(client)
 
         for number, day in enumerate(history.DAYS):
             say(f"license day {number + 1} of {len(history.DAYS)}")
@@ -184,26 +156,9 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
             clock.set(day_start)
             client.wait_for_field("/api/v1/cluster", "day", f"{day_start:%Y-%m-%d}")
             day(client)
-            if has_user_files:
-                user_files.watch(client, number)
-            if has_rules_8:
-                rules_8.live(client, number)
-            if has_rules_9:
-                rules_9.live(client, number)
-            if has_rules_10:
-                rules_10.live(client, number)
-            if has_rules_11:
-                rules_11.live(client, number)
-            if has_rules_12:
-                rules_12.live(client, number)
-            if has_rules_13:
-                rules_13.live(client, number)
-            if has_rules_14:
-                rules_14.live(client, number)
-            if has_rules_15:
-                rules_15.live(client, number)
-            if has_rules_16:
-                rules_16.live(client, number)
+            user_files.watch(client, number)
+            for rules in (rules_8, rules_9, rules_10, rules_11, rules_12, rules_13, rules_14, rules_15, rules_16):
+                rules.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
 
@@ -212,30 +167,26 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
         client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", watched_bytes(home / "agent"))
 
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
-        requests = rules_13.finish(client) if has_rules_13 else []
-        requests += rules_14.finish(client) if has_rules_14 else []
-        requests += rules_15.finish(client) if has_rules_15 else []
-        requests += rules_16.finish(client) if has_rules_16 else []
-        requests += rules_12.finish(client) if has_rules_12 else []
-        requests += rules_11.finish(client) if has_rules_11 else []
-        requests += rules_10.finish(client) if has_rules_10 else []
-        requests += rules_9.finish(client) if has_rules_9 else []
-        requests += rules_8.finish(client) if has_rules_8 else []
-        if not is_first:
-            prelude.sign(client)
-        requests += user_files.make(client) if has_user_files else []
-        requests += ([] if is_first else prelude.questions()) + questions.all_requests(client)
+        requests = rules_13.finish(client)
+        requests += rules_14.finish(client)
+        requests += rules_15.finish(client)
+        requests += rules_16.finish(client)
+        requests += rules_12.finish(client)
+        requests += rules_11.finish(client)
+        requests += rules_10.finish(client)
+        requests += rules_9.finish(client)
+        requests += rules_8.finish(client)
+        prelude.sign(client)
+        requests += user_files.make(client)
+        requests += prelude.questions() + questions.all_requests(client)
         (home / "credentials.json").write_text(json.dumps(client.credentials, indent=1) + "\n", encoding="utf-8")
         print_coverage(client)
 
         node.stop()
         outage(agent, home / "agent")
-        if has_user_files:
-            user_files.outage(client)
-        if has_rules_10:
-            backlog_agent.outage(client)
-        if has_rules_11:
-            former_id.outage(client)
+        user_files.outage(client)
+        backlog_agent.outage(client)
+        former_id.outage(client)
     finally:
         node.stop()
         if agent:

@@ -8,8 +8,6 @@ from testkit.node import Node
 
 DAY = 24 * 3_600_000
 SLAVES = [f"6A4D2A0C-0000-4000-8000-{number:012}" for number in range(1, 21)]
-SQUASHED_DAY = "2026-03-27"
-"""The day with a report of more rows than the threshold."""
 SERIES_PREFIX = "5f0c2f3e-8d0e-4a55-9d70-0d8b3c1f6a"
 
 

@@ -7,7 +7,6 @@ from typing import Any
 
 from testkit.checks import expect_equal
 from testkit.client import Client
-from testkit.node import is_at_least
 
 from released.user_files import Expect
 
@@ -29,15 +28,14 @@ def make(client: Client) -> None:
 
 
 def finish(client: Client) -> None:
-    """Leaves a current level, and two outdated ones that only count under rules 12."""
-    has_rules_13 = is_at_least(client.node.binary, (0, 9))
+    """Leaves a current level, and two outdated ones that do not count."""
     report(client, "levels-reordered", 3, flash_shards=9)
     report(client, "levels-reordered", 2, flash_shards=2)
-    expect_equal(used(client, "flash_shards"), 9 if has_rules_13 else 2, "the level after a report with a lower sequence")
+    expect_equal(used(client, "flash_shards"), 9, "the level after a report with a lower sequence")
 
     expect_equal(used(client, "nodes"), None, "a level that has lapsed")
     client.report("levels-lapsed", 2, 10)
-    expect_equal(used(client, "nodes"), None if has_rules_13 else 7, "a lapsed level after its slave has sent bytes")
+    expect_equal(used(client, "nodes"), None, "a lapsed level after its slave has sent bytes")
 
     client.command(0, "usage", "report", "--slave", "levels-current", "--sequence", 1, "--level", "flash_shards=4")
 

@@ -13,12 +13,12 @@ from pathlib import Path
 from testkit.checks import Problem, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.clock import Clock, parse_clock
-from testkit.node import Node, is_at_least
+from testkit.legacy import local
+from testkit.node import Node
 from testkit.process import run
 
-from released import exceptions, prelude, rules_9, silence
-from released.compare import differences, without_wording
-from released.corrections import without_missing_data
+from released import prelude, rules_9
+from released.answers import view_differences
 from released.user_files import Expect
 from released.versions import Version
 
@@ -55,12 +55,9 @@ def archive_a_day(client: Client) -> None:
         client.call(201, "POST", "/api/v1/pools", {"name": name, "stack": "enterprise", "quota": 2000, "slaves": [name]})
         client.report(name, 1, size)
 
-    statements = {"statement.json": STATEMENT}
-    if is_at_least(client.node.binary, (0, 5)):
-        statements = STATEMENTS
-        # The pools keep their shares of the cost.
-        rules_9.adjust(client, 204, "2026-03-10", "kept", -300, "main")
-        rules_9.adjust(client, 204, "2026-03-10", "deleted", -100, "main")
+    # The pools keep their shares of the cost.
+    rules_9.adjust(client, 204, "2026-03-10", "kept", -300, "main")
+    rules_9.adjust(client, 204, "2026-03-10", "deleted", -100, "main")
 
     prelude.go_to(client, "2026-03-11 10:00:00")
     client.call(204, "DELETE", "/api/v1/pools/deleted")
@@ -69,7 +66,7 @@ def archive_a_day(client: Client) -> None:
         prelude.go_to(client, f"2026-03-{day} 08:00:00")
         client.report("kept", day, 1)
     prelude.write_checkpoint(client)
-    for name, path in statements.items():
+    for name, path in STATEMENTS.items():
         (client.home / name).write_text(json.dumps(client.call(200, "GET", path)), encoding="utf-8")
 
 
@@ -121,8 +118,7 @@ def make(binary: Path, home: Path) -> None:
         for node in (first, second):
             wait_for_file(node.data / "addresses.toml")
 
-        if is_at_least(binary, (0, 7)):
-            announce_moves(client, [first, second])
+        announce_moves(client, [first, second])
 
         # Roll the first node's disk back to the time when it was the only voter.
         first.stop()
@@ -145,17 +141,11 @@ def check_conflict(expect: Expect, node: Node) -> None:
     node.stop()
 
 
-def check_statement(expect: Expect, client: Client, release: Version) -> None:
+def check_statement(expect: Expect, client: Client) -> None:
     for file in client.home.glob("*.json"):
         released = json.loads(file.read_text(encoding="utf-8"))
         current = client.call(200, "GET", STATEMENTS[file.name])
-        if release in exceptions.SILENCE_AS_LOSS:
-            released = silence.reworded(released)
-        if release in exceptions.MISSING_DATA:
-            current = without_missing_data(current)
-        if release in exceptions.WORDING:
-            released, current = without_wording(released), without_wording(current)
-        expect(f"changes in {file.name} of an archived day", [], list(differences(released, current)))
+        expect(f"changes in {file.name} of an archived day", [], list(view_differences(released, current)))
 
     statement = client.call(200, "GET", STATEMENT)
     costs = {pool["name"]: pool["cost_cents"] for pool in statement["pools"] if pool["used_bytes"]}
@@ -178,6 +168,10 @@ def check(expect: Expect, binary: Path, home: Path, release: Version) -> None:
 
         # Every lookup fails, so the nodes only get a quorum if they read the release's addresses.toml.
         nodes = [create_node(stack, binary, folder / name, clock) for name in ("n1", "n2")]
+        # Neither node listens yet, so ports that are chosen separately could be the same.
+        ports = local.free_ports(6)
+        nodes[0].listen_on("127.0.0.1", ports[:3])
+        nodes[1].listen_on("127.0.0.1", ports[3:])
         for node, other in zip(nodes, reversed(nodes), strict=True):
             if release >= (0, 7):
                 move_saved_port(node, other)
@@ -186,4 +180,4 @@ def check(expect: Expect, binary: Path, home: Path, release: Version) -> None:
             node.spawn()
         for node in nodes:
             node.wait_until_ready()
-            check_statement(expect, Client(node, folder), release)
+            check_statement(expect, Client(node, folder))

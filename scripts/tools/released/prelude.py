@@ -4,7 +4,6 @@ from testkit import ROOT
 from testkit.checks import Pending, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.clock import parse_clock
-from testkit.node import is_at_least
 from testkit.process import run
 
 from released.history import DAY
@@ -115,9 +114,8 @@ def zone(client: Client) -> None:
     """Switches to a time zone in which it is already tomorrow, and back."""
     client.report(SLAVE, 6, 150 * MB)
     client.call(200, "PATCH", "/api/v1/settings", {"zone": "Pacific/Kiritimati"})
-    if is_at_least(client.node.binary, (0, 3)):
-        # Since rules 7, a change of the zone does not move the end of the open day.
-        go_to(client, "2026-03-21 23:30:00")
+    # A change of the zone does not move the end of the open day.
+    go_to(client, "2026-03-21 23:30:00")
     client.wait_for_field("/api/v1/cluster", "day", "2026-03-22")
     client.report(SLAVE, 7, MB)
     client.call(200, "PATCH", "/api/v1/settings", {"zone": "Europe/Berlin"})

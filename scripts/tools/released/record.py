@@ -1,4 +1,4 @@
-"""Records a release's responses to its own fixture in answers.json, and its interfaces in surface.json.
+"""Records the latest release's responses to a fixture in answers.json, and its interfaces in surface.json.
 
 Some values change from run to run, or with the time. To find them, every request is sent in three runs, each on a fresh copy
 of the fixture, and one of them with a later clock. For example, {"used": 5, "age": 1} and {"used": 5, "age": 46} are recorded
@@ -11,13 +11,13 @@ import time
 from pathlib import Path
 from typing import Any
 
-from testkit.checks import say
+from testkit.checks import say, wait_until
 from testkit.client import Client
-from testkit.node import is_first_release
 from testkit.process import run
 from testkit.web import Response, request
 
-from released import exits, history, questions, surface
+from released import exits, questions, surface
+from released.answers import parse_body
 from released.compare import VARIES, merged
 from released.opened import RunningFixture, open_fixture
 
@@ -25,14 +25,9 @@ RUN_DELAYS = (0, 45, 0)
 """For each run, the number of seconds after the fixture's clock at which it starts."""
 LOCAL_FIELDS = re.compile(r"disk_(free|total)_bytes|clocks?_ahead_ms|newest_rules")
 """The fields that depend on the machine or the build."""
+FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
 LIST_OF_CHOICES = re.compile(r", expected one of |this path (knows|supports)")
 """Matches the errors that list all valid choices, to which a later build may add."""
-
-
-def parse_body(response: Response) -> Any:
-    """Returns a body as a JSON value, or else as a list of lines."""
-    value = response.json() if "json" in response.content_type else None
-    return response.text.splitlines() if value is None else value
 
 
 def mask_build_details(value: Any, build: set[str]) -> Any:
@@ -46,53 +41,55 @@ def mask_build_details(value: Any, build: set[str]) -> Any:
     return value
 
 
-def mask_squashed_sources(path: str, body: Any) -> None:
-    """Masks the sources of the report that exceeds the squash threshold, which 0.1 only names after a restart."""
-    if "by=source&" in f"{path}&":
-        for day in body["days"]:
-            if day["day"] == history.SQUASHED_DAY:
-                day["rows"] = VARIES
-
-
 def scraped_metrics(fixture: RunningFixture) -> dict[str, Any]:
     """Returns the type and labels of each metric that the node exports."""
     return surface.metrics(request(fixture.node.metrics, "GET", "/metrics").text)
 
 
-def read_surface(fixture: RunningFixture, with_commands: bool = True) -> dict[str, Any]:
+def read_surface(fixture: RunningFixture) -> dict[str, Any]:
     """Returns a build's interfaces. Send the requests first, because some metrics only exist once they have been used."""
-    commands = surface.commands(fixture.binary) if with_commands else {}
+    wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(fixture))
+    commands = surface.commands(fixture.binary)
     document = questions.send(questions.question("/api/v1/openapi.json"), fixture.node.api, "", fixture.credentials()).json()
     return {
         "openapi": document,
         "commands": commands,
-        "settings": surface.settings(commands) if with_commands else {},
+        "settings": surface.settings(commands),
         "metrics": scraped_metrics(fixture),
     }
 
 
-def record(binary: Path, out: Path, requests: list[questions.Question]) -> None:
-    """Adds answers.json and surface.json to the fixture in `out`."""
-    is_first = is_first_release(binary)
+def recorded_requests(directory: Path) -> list[questions.Question]:
+    return list(json.loads((directory / "answers.json").read_text(encoding="utf-8")))
+
+
+def record_responses(binary: Path, out: Path, requests: list[questions.Question]) -> None:
+    """Writes answers.json under the binary's newest rules, which its successor adopts as soon as it starts."""
     runs: list[list[Response]] = []
     for delay in RUN_DELAYS:
-        say(f"sending {len(requests)} requests, {delay} seconds after the fixture's clock")
+        say(f"{out.name}: sending {len(requests)} requests, {delay} seconds after the fixture's clock")
         with open_fixture(binary, out, delay) as fixture:
-            if not is_first:
-                Client(fixture.node, fixture.home).wait_for_clock()
+            client = Client(fixture.node, fixture.home)
+            client.call(200, "POST", "/api/v1/cluster/upgrade")
+            client.check()
+            client.wait_for_clock()
             if delay:
                 # While there are leases, the node adds two records a second. Imitate a slow machine, which sees more of them.
                 time.sleep(2)
-
             runs.append(fixture.responses(requests))
-            if len(runs) == len(RUN_DELAYS):
-                write_surface(fixture, out)
 
     write_responses(binary, out, requests, runs)
 
 
+def record_surface(binary: Path, out: Path) -> None:
+    with open_fixture(binary, out) as fixture:
+        Client(fixture.node, fixture.home).wait_for_clock()
+        fixture.responses(recorded_requests(out))
+        write_surface(fixture, out)
+
+
 def write_surface(fixture: RunningFixture, out: Path) -> None:
-    cases = exits.CASES if is_first_release(fixture.binary) else exits.CASES + exits.SIGNED_FILE_CASES
+    cases = exits.CASES + exits.SIGNED_FILE_CASES
     commands = [command for _, command in cases]
     codes = exits.exit_codes(fixture.binary, fixture.node.api, fixture.home, fixture.clock, commands)
     for (expected, command), code in zip(cases, codes, strict=True):
@@ -106,7 +103,6 @@ def write_surface(fixture: RunningFixture, out: Path) -> None:
 def write_responses(binary: Path, out: Path, requests: list[questions.Question], runs: list[list[Response]]) -> None:
     about = json.loads(run(binary, "version", "-o", "json").stdout)
     build = {about["version"], about["revision"]} - {"unknown"}
-    is_first = is_first_release(binary)
 
     entries = []
     for question, response, *repetitions in zip(requests, *runs, strict=True):
@@ -115,8 +111,6 @@ def write_responses(binary: Path, out: Path, requests: list[questions.Question],
             body = merged(body, parse_body(repetition))
 
         body = mask_build_details(body, build)
-        if is_first:
-            mask_squashed_sources(question["path"], body)
         entries.append({**question, "status": response.status, "kind": response.content_type, "answer": body})
 
     (out / "answers.json").write_text(format_json(entries, 1) + "\n", encoding="utf-8")

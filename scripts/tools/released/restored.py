@@ -1,18 +1,16 @@
 """Checks that a restored cluster responds like the original in every dialect, using the first release's data.
 
 scripts/tool released.restored check --binary NEW
-scripts/tool released.restored make --binary NEW --out tests/golden/rules-5.backup
 
-`check` restores both a new backup and a stored one from before rules 6. `make` writes the stored one.
+It restores both a new backup and a stored one from before rules 6.
 """
 
 import argparse
 import json
 import re
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -20,20 +18,25 @@ from testkit import ROOT
 from testkit.checks import Problem
 from testkit.client import Client
 from testkit.clock import parse_clock
+from testkit.compat import UTC
 from testkit.node import Node
 from testkit.tool import run_main
 from testkit.web import Response
 
 from released import questions
-from released.check import Verdict, as_recorded, print_verdict
+from released.answers import parse_body
+from released.check import Verdict, print_verdict
 from released.compare import Difference, differences
 from released.opened import RunningFixture, open_fixture
-from released.record import parse_body
 
 FIXTURES = ROOT / "tests" / "released" / "0.1"
 STORED_BACKUP = ROOT / "tests" / "golden" / "rules-5.backup"
 DELAY_SECONDS = 10
 """A restored node starts this long after the fixture's clock, so that cluster time is not ahead of its own clock."""
+STOP_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
+"""The cluster time at which the release stopped."""
+LATE_SECONDS = 120
+"""How much later the time in a response can be. The node steps to its system clock, which is a minute ahead."""
 
 NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us)"
 LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
@@ -107,9 +110,18 @@ def placeholders(fixture: RunningFixture) -> dict[str, str]:
     return {**names, node["peer"]: "<peer>", node["api"].removeprefix("http://"): "<api>"}
 
 
+def without_current_time(text: str) -> str:
+    """Replaces the current cluster time in a response with the one at which the release stopped."""
+    for late in range(1, LATE_SECONDS):
+        moment = STOP_TIME + timedelta(seconds=late)
+        text = text.replace(moment.isoformat(), STOP_TIME.isoformat())
+        text = text.replace(f"{moment.timestamp():.0f}", f"{STOP_TIME.timestamp():.0f}")
+    return text
+
+
 def comparable(path: str, response: Response, names: dict[str, str]) -> dict[str, Any]:
     """Replaces ids and addresses with placeholders, and sorts the lists whose order depends on the cluster's id."""
-    text = as_recorded(response).text
+    text = without_current_time(response.text)
     if not path.startswith("/api/v1/journal"):
         # Journal records keep their original ids and addresses, so only other responses need placeholders.
         for name, placeholder in names.items():
@@ -148,6 +160,7 @@ def check(binary: Path) -> Verdict:
         # Save the backup first, because some requests change the state, such as those with a wrong password.
         fresh = fixture.home / "fresh.backup"
         save(fixture, fresh)
+        served_rules = client.call(200, "GET", "/api/v1/cluster")["rules"]
         names = placeholders(fixture)
         before = [
             comparable(question["path"], response, names)
@@ -155,9 +168,9 @@ def check(binary: Path) -> Verdict:
         ]
         fixture.node.stop()
 
-        for file in (fresh, STORED_BACKUP):
+        for file, rules in ((fresh, served_rules), (STORED_BACKUP, 5)):
             backup = verify_backup(fixture, file)
-            verdict.expect(f"{file.name}: rules", 5, backup["rules"])
+            verdict.expect(f"{file.name}: rules", rules, backup["rules"])
             with restored(fixture, file) as restored_fixture:
                 digest = Client(restored_fixture.node, fixture.home).call(
                     200, "GET", f"/api/v1/journal/digest?seq={backup['seq']}"
@@ -170,24 +183,13 @@ def check(binary: Path) -> Verdict:
     return verdict
 
 
-def make(binary: Path, out: Path) -> None:
-    with open_fixture(binary, FIXTURES, archives=("node",)) as fixture:
-        save(fixture, fixture.home / "made.backup")
-        shutil.copyfile(fixture.home / "made.backup", out)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(
         prog="scripts/tool released.restored", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("action", choices=("check", "make"))
-    parser.add_argument("--binary", type=Path, required=True, help="the build to check, or to make the stored backup with")
-    parser.add_argument("--out", type=Path, default=STORED_BACKUP, help="the path of the stored backup (default: %(default)s)")
-    options = parser.parse_args()
-    if options.action == "make":
-        make(options.binary.resolve(), options.out)
-    else:
-        print_verdict(check(options.binary.resolve()))
+    parser.add_argument("action", choices=("check",))
+    parser.add_argument("--binary", type=Path, required=True, help="the build to check")
+    print_verdict(check(parser.parse_args().binary.resolve()))
 
 
 if __name__ == "__main__":

@@ -2,7 +2,6 @@
 
 from testkit.checks import expect_equal
 from testkit.client import Client
-from testkit.node import is_at_least
 
 from released import failing_counter, gates, levels, unused_seats
 from released.history import SERIES_PREFIX
@@ -27,25 +26,18 @@ def live(client: Client, day: int) -> None:
 
 
 def reinstall_distrusted_license(client: Client) -> None:
-    """Signs a Splunk license again after its key is distrusted. Only since rules 13 can the copy replace the original."""
+    """Signs a Splunk license again after its key is distrusted, and replaces the original with the copy."""
     old_key = client.call(201, "POST", "/api/v1/keys", {"public_key": client.new_issuer("retired"), "label": "retired issuer"})
     claims = {"guid": f"{SERIES_PREFIX}20", "label": "Signed twice", "quota": "1MB", "creation_time": 1_772_323_200}
     installed = client.install(201, "signed-once", claims, "splunk", "retired")
     client.call(204, "DELETE", f"/api/v1/keys/{old_key['id']}")
 
     copy = client.sign("signed-again", claims, "splunk")
-    if is_at_least(client.node.binary, (0, 9)):
-        client.call(201, "POST", f"/api/v1/licenses/{installed}/replace", copy)
-        return
-
-    for path in ("licenses", f"licenses/{installed}/replace"):
-        error = client.call(409, "POST", f"/api/v1/{path}", copy).get("error", {})
-        expect_equal(error.get("code"), "license_exists", f"the refusal of a copy at {path}")
-    client.post_form(409, "licenser/licenses", name="again.lic", payload=copy)
+    client.call(201, "POST", f"/api/v1/licenses/{installed}/replace", copy)
 
 
 def report_prefixed_sourcetype(client: Client) -> None:
-    """Uses a license for the sourcetype `itsi_*`, which rules 12 take literally, and later rules as a prefix."""
+    """Uses a license for the sourcetype `itsi_*`, which is a prefix."""
     client.install(201, "prefixed", {"label": "Prefixed", "stack": "prefixed", "quota": "1MB", "sourcetypes": ["itsi_*"]})
     [pool] = client.call(200, "GET", "/api/v1/stacks/prefixed")["pools"]
     client.call(200, "PATCH", f"/api/v1/pools/{pool}", {"slaves": ["prefixed-1"]})
@@ -53,8 +45,7 @@ def report_prefixed_sourcetype(client: Client) -> None:
     client.report("prefixed-1", 1, 300, sourcetype="itsi_notable")
     client.report("prefixed-1", 2, 20, sourcetype="itsi_*")
     slave = client.call(200, "GET", "/api/v1/slaves/prefixed-1")
-    disallowed = 0 if is_at_least(client.node.binary, (0, 9)) else 300
-    expect_equal((slave["used_bytes"], slave["disallowed_bytes"]), (320, disallowed), "the used and the disallowed bytes")
+    expect_equal((slave["used_bytes"], slave["disallowed_bytes"]), (320, 0), "the used and the disallowed bytes")
 
 
 def revoke_with_key(client: Client, license_id: str) -> None:

@@ -4,7 +4,6 @@ import json
 
 from testkit.checks import expect_equal
 from testkit.client import Client
-from testkit.node import is_at_least
 
 from released import borrowed_seats, copies, levels, unmatched_watch
 from released.questions import Question, question
@@ -33,11 +32,10 @@ def is_silent(client: Client, slave: str) -> bool:
 
 
 def repeat_report(client: Client) -> None:
-    """Sends a duplicate for a silent slave without levels, which rules 13 take as a sign of life, and later ones do not."""
-    stays_silent = is_at_least(client.node.binary, (0, 10))
+    """Sends a duplicate for a silent slave without levels, which is no sign of life."""
     expect_equal(is_silent(client, REPEATING_SLAVE), True, "the silence of a slave before its duplicate")
     expect_equal(client.report(REPEATING_SLAVE, 1, 10), "duplicate", "the status of a repeated report")
-    expect_equal(is_silent(client, REPEATING_SLAVE), stays_silent, "the silence of a slave after its duplicate")
+    expect_equal(is_silent(client, REPEATING_SLAVE), True, "the silence of a slave after its duplicate")
 
 
 def finish(client: Client) -> list[Question]:

@@ -1,7 +1,6 @@
 """The cluster state that version 0.5 added. `check` runs a later build, and the other functions run the release."""
 
 from testkit.client import Client
-from testkit.node import is_at_least
 
 from released import access, gates, surveys
 from released.questions import Question, question
@@ -12,7 +11,7 @@ LAPSED_TOKENS = ("lapsed", "lapsed seat")
 
 
 def begin(client: Client) -> None:
-    """Reports for a transient slave, early enough for it to expire during the history."""
+    """Reports for a transient slave, early enough that it would expire during the history without its agent."""
     client.report("expired@relay", 1, 1, epoch=gates.TRANSIENT)
 
 
@@ -69,8 +68,8 @@ def finish(client: Client) -> list[Question]:
     gates.finish(client)
     surveys.finish(client)
     adjust(client, 204, "2026-03-31", "lenient", -100)
-    # Since rules 12, a slave does not expire while its agent is silent.
-    client.call(200 if is_at_least(client.node.binary, (0, 8)) else 404, "GET", "/api/v1/slaves/expired@relay")
+    # A slave does not expire while its agent is silent.
+    client.call(200, "GET", "/api/v1/slaves/expired@relay")
     # Even a rejected use of a token is recorded once an hour, which must not happen while responses are compared.
     for who in LAPSED_TOKENS:
         client.call(401, "GET", "/api/v1/seats", who=who)

@@ -80,7 +80,7 @@ def commands(binary: Path) -> dict[str, Any]:
                 listed = "".join(re.findall(r"^(?:\w+ c|C)ommands:\n((?:  .*\n)+)", text, re.MULTILINE))
                 names = re.findall(r"^  (\w[\w-]*)", listed, re.MULTILINE)
                 hidden = [name for name in HIDDEN.get(" ".join(words), []) if name not in names]
-                # An older release may not have the command yet.
+                # A command that has been removed must show up as a difference, and not end the check.
                 names += [name for name in hidden if run(binary, *words, name, "--help", check=False).returncode == 0]
                 following += [(*words, name) for name in names if name != "help"]
             level = following

@@ -94,9 +94,8 @@ def run_jobs(client: Client) -> None:
     read_server(client)
     client.wait_for_field(f"/api/v1/sessions/{first}", "state", "held")
     end_job(client, first, "succeeded")
-    # Since rules 10, only a reading shows that a job's seats are free again.
-    if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 10:
-        read_server(client)
+    # Only a reading shows that a job's seats are free again.
+    read_server(client)
     client.wait_for_field(f"/api/v1/sessions/{second}", "state", "held")
     client.call(204, "DELETE", f"/api/v1/sessions/{second}")
 

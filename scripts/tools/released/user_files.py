@@ -209,7 +209,7 @@ def outage(client: Client) -> None:
 
 
 def check(expect: Expect, client: Client, fixtures: Path) -> None:
-    """Checks that every file still works. The node must have the release's rules and unchanged data."""
+    """Checks that every file still works. The node must have unchanged data."""
     folder, ports = client.home / FOLDER, local.free_ports(3)
     move_ports(folder, [*ports[:2], int(client.node.api.rpartition(":")[2])])
     contexts = json.loads(command(client, "context", "list", "-o", "json"))["items"]
@@ -225,14 +225,12 @@ def check(expect: Expect, client: Client, fixtures: Path) -> None:
         used = [client.call(200, "GET", f"/api/v1/slaves/{indexer}").get("used_bytes") for indexer in INDEXERS]
         expect("bytes of a license usage log", [1111] * len(INDEXERS), used)
 
-    stores_verdicts = client.call(200, "GET", "/api/v1/cluster")["rules"] >= 8
     for kind in SOURCES:
         source = client.call(200, "GET", f"/api/v1/sources/{kind}-1")
         recorded = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
         before = next(one["answer"] for one in recorded if one["path"] == f"/api/v1/sources/{kind}-1")
-        # The cluster reads itself and has slaves in violation, which earlier rules versions can only store as a problem.
-        expected = ("violation" if kind == "splunk" and not stores_verdicts else None, True)
-        expect(f"the source {kind}-1 is read again", expected, (source.get("problem"), source["tried_at"] > before["tried_at"]))
+        found = (source.get("problem"), source["tried_at"] > before["tried_at"])
+        expect(f"the source {kind}-1 is read again", (None, True), found)
 
     check_renewal(expect, client, folder / "renewal" / "n1.node")
     check_forming(expect, client, ports)

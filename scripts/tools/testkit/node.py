@@ -31,10 +31,6 @@ def is_at_least(binary: Path, release: tuple[int, int]) -> bool:
     return tuple(map(int, version(binary).split(".")[:2])) >= release
 
 
-def is_first_release(binary: Path) -> bool:
-    return version(binary) == "0.1.0"
-
-
 def names_request_threads(flags: Iterable[object]) -> bool:
     """Returns true if these flags of `serve`, or the configuration file among them, set the request threads."""
     words = [word for flag in flags for word in str(flag).split("=", 1)]

@@ -1,0 +1,28 @@
+"""The deliberate changes to what the fixtures have recorded. Empty this list after each release."""
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from testkit import ROOT
+
+
+class Break(NamedTuple):
+    pattern: str
+    """A regular expression for the start of the differences that it excuses, each written as `CHECK: DIFFERENCE`."""
+    changelog: str
+    """Words from the entry that announces it, in the changelog's first section."""
+
+
+BREAKS: list[Break] = []
+
+
+def find(difference: str) -> Break | None:
+    return next((listed for listed in BREAKS if re.match(listed.pattern, difference)), None)
+
+
+def unannounced() -> Iterator[Break]:
+    """Yields the breaks that the changelog of the next release does not mention."""
+    section = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").split("\n## ")[1]
+    text = " ".join(section.split())
+    return (listed for listed in BREAKS if listed.changelog not in text)
