@@ -43,7 +43,7 @@ static SITE: LazyLock<Site> = LazyLock::new(|| {
 });
 
 fn sha256(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(digest(&SHA256, bytes))
 }
 
 /// `ID` stands for the license's id, which differs between runs.

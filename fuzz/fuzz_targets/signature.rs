@@ -15,9 +15,7 @@ fn seeds() -> Vec<Vec<u8>> {
         [vec![0], version.to_be_bytes().to_vec(), parts.collect()].concat()
     };
     let id = ISSUERS[0].public().expect("has a public half").id();
-    let digits = id.split(':').next_back().unwrap_or_default().as_bytes();
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    let hash: Vec<u8> = digits.chunks(2).filter_map(byte).collect();
+    let hash = hex::decode(id.split(':').next_back().unwrap_or_default()).expect("a key id ends in hex digits");
     vec![
         elastic(5, &[1; 32]),
         elastic(4, &[1; 32]),

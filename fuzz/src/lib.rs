@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{Format, LicenseId};
-use quartermaster_core::domain::name::{Map, Name, hex};
+use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
@@ -100,7 +100,7 @@ pub fn seed(inputs: impl IntoIterator<Item = Vec<u8>>) {
     let Some(folder) = std::env::var_os("QM_CORPUS").map(PathBuf::from) else { return };
     std::fs::create_dir_all(&folder).expect("a folder for inputs");
     for input in inputs {
-        let name = hex(&sha256(&[&input])[..16]);
+        let name = hex::encode(&sha256(&[&input])[..16]);
         std::fs::write(folder.join(name), input).expect("an input is written");
     }
 }

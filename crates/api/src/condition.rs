@@ -3,9 +3,9 @@
 //! A tag is the version of an object, such as a pool. This module only parses the headers and attaches the condition to
 //! the command. The state machine checks it when it applies the command, so no other write can come in between.
 
+use hex::FromHex as _;
 use hyper::header::{IF_MATCH, IF_NONE_MATCH};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::{Condition, Conditional, Version, VersionedObject};
 
@@ -22,7 +22,7 @@ pub(super) fn etag(state: &State, object: VersionedObject<'_>) -> Option<String>
 }
 
 pub(super) fn quoted(version: Version) -> String {
-    ["\"", &hex(&version), "\""].concat()
+    ["\"", &hex::encode(version), "\""].concat()
 }
 
 impl Response {
@@ -61,7 +61,7 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
             let texts = texts.filter(|texts| texts.len() <= MAX_TAGS);
             let texts = texts.ok_or_else(|| bad("If-Match", "expected * or a quoted ETag"))?;
             // A tag that is not one of ours is valid syntax, but never matches.
-            Ok(Some(Condition::OneOf(texts.into_iter().filter_map(from_hex).collect())))
+            Ok(Some(Condition::OneOf(texts.into_iter().filter_map(|text| Version::from_hex(text).ok()).collect())))
         }
     }
 }

@@ -4,7 +4,7 @@ use ::metrics::counter;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{Format, License, LicenseId};
-use quartermaster_core::domain::name::{Map, Name, hex};
+use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::signing::{LicenseError, format_name, read_license};
 use quartermaster_replica::{Consistency, Reply, metrics};
@@ -55,7 +55,9 @@ impl Call {
         if let Some(terms) = license.program() {
             let site = self.cx.site();
             if !site.is_some_and(|site| terms.sites.contains(&site)) {
-                return Err(LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex(&site)) }.into());
+                return Err(
+                    LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex::encode(site)) }.into()
+                );
             }
         }
         Ok(license)

@@ -365,6 +365,9 @@ impl Body {
     }
 }
 
+/// The message for a body that cannot be decoded as text.
+pub(crate) const NOT_TEXT: &str = "the body must be plain text in UTF-8";
+
 /// Removes a byte-order mark, converting UTF-16 to UTF-8.
 pub(super) fn in_utf8(body: Bytes) -> Bytes {
     text::unmarked(&body).map_or(body, Bytes::from)

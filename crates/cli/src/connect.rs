@@ -383,7 +383,7 @@ impl ClientOptions {
     /// Returns the CA certificates in PEM, if any are given.
     pub fn ca_text(&self) -> Result<Option<String>, Failure> {
         match &self.ca {
-            Some(path) => super::files::read_text(path, MAX_FILE_BYTES).map(Some),
+            Some(path) => super::files::read_pem(path, MAX_FILE_BYTES).map(Some),
             None => Ok(self.stored().and_then(|stored| stored.ca.clone())),
         }
     }

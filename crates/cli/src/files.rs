@@ -53,6 +53,18 @@ pub(super) fn read_text(path: &Path, max_bytes: usize) -> Result<String, Failure
     text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
+/// Reads a license, or a list of licenses.
+pub(super) fn read_license(path: &Path, max_bytes: usize) -> Result<String, Failure> {
+    let text = text::decode_padded(&read(path, max_bytes)?).map(Cow::into_owned);
+    text.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+}
+
+/// Reads certificates or a key.
+pub(super) fn read_pem(path: &Path, max_bytes: usize) -> Result<String, Failure> {
+    let text = text::decode_padded(&read(path, max_bytes)?).map(Cow::into_owned);
+    text.map_err(|_not_text| Failure::usage(format!("{}: {}", path.display(), text::NOT_PEM)))
+}
+
 /// Refuses `-` as a file to write. The user means standard output, so a pipeline would silently receive nothing.
 pub fn check_destination(path: &Path) -> Result<(), Failure> {
     if path == Path::new("-") {

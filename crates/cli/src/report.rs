@@ -12,7 +12,6 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use quartermaster_client::Request;
 use quartermaster_core::codec::sha256::HashingReader;
-use quartermaster_core::domain::name::hex;
 use quartermaster_presentation::audit::report::{self, VerifiedReport};
 use quartermaster_system::room::CheckedWriter;
 use serde_json::json;
@@ -127,7 +126,9 @@ impl Make {
         })
         .await?;
 
-        context.out.one(&json!({"file": out.display().to_string(), "bytes": bytes, "sha256": hex(&hash)}), &SAVED)?;
+        context
+            .out
+            .one(&json!({"file": out.display().to_string(), "bytes": bytes, "sha256": hex::encode(hash)}), &SAVED)?;
         // This is only a warning, because the CA for the nodes' TLS certificates may differ from the signing CA.
         match verified {
             Some(Ok(verified)) => say_notes(context, &verified),
@@ -185,9 +186,9 @@ async fn verify(context: &Context, file: &Path, checkpoints: &[PathBuf]) -> Resu
     let positions: Vec<u64> = positions.iter().map(|position| position.seq).collect();
     let signed_position = &verified.position;
     let output = json!({
-        "verdict": "good", "sha256": hex(&verified.sha256), "cluster_id": signed_position.cluster,
+        "verdict": "good", "sha256": hex::encode(verified.sha256), "cluster_id": signed_position.cluster,
         "from": verified.from, "to": verified.to, "time": signed_position.time.to_string(),
-        "seq": signed_position.seq, "digest": hex(&signed_position.digest), "node": verified.node,
+        "seq": signed_position.seq, "digest": hex::encode(signed_position.digest), "node": verified.node,
         "records_shown": verified.records_shown, "records_left_out": verified.records_left_out,
         "rows_proved": verified.rows_proved, "rows_signed": verified.rows_signed, "positions": positions,
         "notes": verified.notes,

@@ -10,7 +10,6 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::Zone;
@@ -102,7 +101,7 @@ impl Visit {
     /// Hashes these parts with the session's token, so that nobody else can forge or predict the result.
     pub(super) fn seal(&self, parts: &[&str]) -> String {
         let secret = if let Some(Credentials::Token(token)) = &self.api.credential { token } else { "" };
-        hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
+        hex::encode(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
     }
 
     /// Returns true if no leader has confirmed this node's state, so the page may be out of date.

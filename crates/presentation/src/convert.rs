@@ -5,7 +5,7 @@ use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::license::acceptance::{Acceptance, Remainder};
 use quartermaster_core::domain::license::{License, Term};
-use quartermaster_core::domain::name::{Name, Set, hex};
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
 use quartermaster_core::signing::format_name;
 use quartermaster_types::api as schema;
@@ -45,7 +45,7 @@ pub fn domain_changes(request: &schema::SettingsChanges) -> (ChangeSettings, Cha
 #[must_use]
 pub fn license(license: &License, state: schema::LicenseState) -> schema::License {
     schema::License {
-        id: hex(&license.id),
+        id: hex::encode(license.id),
         format: format_name(license.format).into(),
         state,
         label: license.label.to_string(),
@@ -114,7 +114,7 @@ pub fn term(term: &Term) -> schema::Term {
         Term::Cluster(cluster) => schema::Term::Cluster { cluster: cluster.to_string() },
         Term::Issue(issue) => schema::Term::Issue { series: issue.series.to_string(), number: issue.number },
         Term::Program(terms) => schema::Term::Program {
-            sites: terms.sites.iter().map(|site| hex(site)).collect(),
+            sites: terms.sites.iter().map(hex::encode).collect(),
             releases_until: terms.releases_until.unless_never(),
             grace_ms: terms.grace_ms,
             borrow_ms: terms.borrow_ms,

@@ -1,78 +1,51 @@
 //! Decodes user-supplied text, such as files, secrets and request bodies, which may come from any editor or platform.
 //!
-//! A byte-order mark is skipped, and UTF-16 is accepted if it has one. Other encodings are reported, never guessed.
+//! A byte-order mark is skipped, and UTF-16 is accepted if it has one. Other encodings are refused, never guessed.
 
 use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-/// An error from decoding bytes as text.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct EncodingError(Cow<'static, str>);
+/// The error for bytes that are not text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the file must be plain text in UTF-8")]
+pub struct EncodingError;
 
-/// The magic numbers of common formats that cannot be read as text, each with its error message.
-const BINARY: [(&[u8], &str); 6] = [
-    (&[0xff, 0xfe, 0, 0], "UTF-32; save it as UTF-8"),
-    (&[0, 0, 0xfe, 0xff], "UTF-32; save it as UTF-8"),
-    (&[0x1f, 0x8b], "compressed with gzip; unpack it first"),
-    (b"PK\x03\x04", "a ZIP archive or an office document; unpack it, or save it as plain text"),
-    (b"%PDF", "a PDF document; save it as plain text"),
-    (&[0x30, 0x82], "binary (DER); convert it to PEM with openssl"),
-];
+/// The byte-order mark.
+const MARK: char = '\u{feff}';
 
 /// Decodes `bytes` and removes byte-order marks. Concatenated files can have a mark at the start of each part.
 ///
 /// # Errors
-/// Fails if the input is neither UTF-8 nor UTF-16 with a byte-order mark. The error names the format, but never quotes
-/// the input.
+/// Fails if the input is neither UTF-8 nor UTF-16 with a byte-order mark, or if it contains a NUL.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    if let Some((_, message)) = BINARY.iter().find(|(magic, _)| bytes.starts_with(magic)) {
-        return Err(EncodingError((*message).into()));
+    let text = decode_padded(bytes)?;
+    if text.contains('\0') { Err(EncodingError) } else { Ok(text) }
+}
+
+/// Like [`decode`], but allows NULs at the end. A license or a PEM file has them if it was saved from a C string or from
+/// a buffer of fixed size, and its parser ignores them.
+///
+/// # Errors
+/// See [`decode`].
+pub fn decode_padded(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    if is_malformed || text.trim_end_matches(|c: char| c == '\0' || c.is_whitespace()).contains('\0') {
+        return Err(EncodingError);
     }
 
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes).map(Cow::Owned),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes).map(Cow::Owned),
-        // In UTF-16, every other byte of ASCII text is zero.
-        [0, 1..=255, 0, ..] | [1..=255, 0, 1..=255, 0, ..] => {
-            Err(EncodingError("UTF-16 without a byte-order mark; save it as UTF-8".into()))
-        }
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => Ok(without_marks(text)),
-            Err(error) => {
-                let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-                let message =
-                    format!("not UTF-8 on line {line} (possibly Windows-1252 or another code page); save it as UTF-8");
-                Err(EncodingError(message.into()))
-            }
-        },
+    if text.contains(MARK) {
+        return Ok(text.trim_start_matches(MARK).replace("\n\u{feff}", "\n").into());
     }
+    Ok(text)
 }
 
 /// Decodes text that starts with a byte-order mark. Returns `None` if there is no mark or the text is invalid.
 #[must_use]
 pub fn unmarked(bytes: &[u8]) -> Option<String> {
-    let marked = matches!(bytes, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
-    if marked { decode(bytes).ok().map(Cow::into_owned) } else { None }
-}
-
-/// The byte-order mark.
-const MARK: char = '\u{feff}';
-
-fn without_marks(text: &str) -> Cow<'_, str> {
-    let text = text.trim_start_matches(MARK);
-    if text.contains("\n\u{feff}") { text.replace("\n\u{feff}", "\n").into() } else { text.into() }
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, EncodingError> {
-    let (units, rest) = bytes.as_chunks::<2>();
-    let text: Result<String, _> = char::decode_utf16(units.iter().map(|pair| unit(*pair))).collect();
-    match text {
-        Ok(text) if rest.is_empty() => Ok(without_marks(&text).into_owned()),
-        Ok(_) | Err(_) => Err(EncodingError("damaged UTF-16; save it as UTF-8".into())),
-    }
+    encoding_rs::Encoding::for_bom(bytes)?;
+    decode_padded(bytes).ok().map(Cow::into_owned)
 }
 
 /// Maximum size of a file with settings, keys or certificates. A system CA bundle is 0.2 to 1 MB.
@@ -110,6 +83,20 @@ pub fn read_at_most(path: &Path, max_bytes: usize) -> io::Result<String> {
     let bytes = read_bytes(path, max_bytes)?;
     decode(&bytes).map(Cow::into_owned).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
+
+/// Returns the text of a file with certificates or a key.
+///
+/// # Errors
+/// See [`read`].
+pub fn read_pem(path: &Path) -> io::Result<String> {
+    let bytes = read_bytes(path, MAX_FILE_BYTES)?;
+    decode_padded(&bytes)
+        .map(Cow::into_owned)
+        .map_err(|EncodingError| io::Error::new(io::ErrorKind::InvalidData, NOT_PEM))
+}
+
+/// The message for a file with certificates or a key that is not text.
+pub const NOT_PEM: &str = "the file must be in PEM format, as plain text in UTF-8; openssl converts DER to PEM";
 
 /// The message to use instead of a PEM parser's error. Those errors quote the first line, which is the whole key if the
 /// line breaks were lost.
@@ -241,11 +228,36 @@ mod tests {
         ] {
             assert_eq!(decode(&bytes).as_deref(), Ok(text), "{bytes:?}");
         }
-        assert_eq!(decode(b"\xef\xbb\xbfa\n\xef\xbb\xbfb\n").as_deref(), Ok("a\nb\n"), "two joined files");
         assert_eq!(unmarked(b"\xef\xbb\xbfa").as_deref(), Some("a"));
         assert_eq!((unmarked(b"a"), unmarked(b"\xff\xfea")), (None, None));
         assert_eq!(decode(b"").as_deref(), Ok(""));
-        assert_eq!(decode(b"a\0\0\0").as_deref(), Ok("a\0\0\0"), "trailing zero bytes are left to the caller");
+    }
+
+    #[test]
+    fn concatenated_files_lose_the_mark_of_each_part() {
+        for bytes in [
+            &b"\xef\xbb\xbfa\r\n\xef\xbb\xbfb"[..],
+            b"a\r\n\xef\xbb\xbfb",
+            b"\xff\xfea\0\r\0\n\0\xff\xfeb\0",
+            b"\xfe\xff\0a\0\r\0\n\xfe\xff\0b",
+            b"\xff\xfe\xff\xfea\0\r\0\n\0b\0",
+        ] {
+            assert_eq!(decode(bytes).as_deref(), Ok("a\r\nb"), "{bytes:?}");
+        }
+        assert_eq!(decode(b"a\xef\xbb\xbfb").as_deref(), Ok("a\u{feff}b"), "within a line, it is part of a value");
+    }
+
+    #[test]
+    fn only_padded_text_may_end_in_nuls() {
+        for (bytes, text) in [(&b"a\n\0\0"[..], "a\n\0\0"), (b"a\0\r\n", "a\0\r\n"), (b"\xff\xfea\0\0\0", "a\0")] {
+            assert_eq!(decode_padded(bytes).as_deref(), Ok(text));
+            assert_eq!(decode(bytes), Err(EncodingError));
+        }
+    }
+
+    #[test]
+    fn a_replacement_character_is_not_mistaken_for_malformed_input() {
+        assert_eq!(decode(b"a\xef\xbf\xbd").as_deref(), Ok("a\u{fffd}"));
     }
 
     #[test]
@@ -269,20 +281,21 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_unsupported_format() {
+    fn other_encodings_and_binary_files_are_refused() {
         for (bytes, what) in [
-            (&b"a = 1\nlabel = \"B\xe4r\""[..], "not UTF-8 on line 2"),
-            (b"a\0=\0b\0", "UTF-16 without a byte-order mark"),
-            (b"\0a\0=\0b", "UTF-16 without a byte-order mark"),
-            (b"\xff\xfea", "damaged UTF-16"),
-            (b"\xff\xfe\0\xd8", "damaged UTF-16"),
-            (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
+            (&b"a = 1\nlabel = \"B\xe4r\""[..], "Windows-1252"),
+            (b"a\0=\0b\0", "UTF-16LE without a byte-order mark"),
+            (b"\0a\0=\0b", "UTF-16BE without a byte-order mark"),
+            (b"\xff\xfea", "truncated UTF-16"),
+            (b"\xff\xfe\0\xd8", "an unpaired surrogate"),
+            (b"\xff\xfe\0\0a\0\0\0", "UTF-32LE"),
+            (b"\0\0\xfe\xff\0\0\0a", "UTF-32BE"),
             (b"\x1f\x8b\x08", "gzip"),
-            (b"PK\x03\x04\x14", "ZIP"),
+            (b"PK\x03\x04\x14\0\x08", "ZIP"),
             (b"0\x82\x01\x22", "DER"),
         ] {
-            let error = decode(bytes).expect_err(what).to_string();
-            assert!(error.contains(what), "{error}");
+            assert_eq!(decode(bytes), Err(EncodingError), "{what}");
+            assert_eq!(decode_padded(bytes), Err(EncodingError), "{what}");
         }
     }
 }

@@ -1,6 +1,5 @@
 //! Tests for the changes that a dry run reports.
 
-use quartermaster_core::domain::name::hex;
 use quartermaster_testkit::world::{issuer, license, seats};
 use serde_json::{Value, json};
 
@@ -63,7 +62,7 @@ async fn licenses_change_quotas_seats_features_and_violations() {
     if let quartermaster_core::domain::license::Term::Meter(meter) = &mut lenient.terms[0] {
         meter.max_violations = 9;
     }
-    let remove = format!("DELETE licenses/{}", hex(&lenient.id));
+    let remove = format!("DELETE licenses/{}", hex::encode(lenient.id));
     estate.install(lenient);
     for day in 1..=5 {
         estate.report("a", 2_000).await;

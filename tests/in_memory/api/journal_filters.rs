@@ -1,6 +1,5 @@
 //! Tests for filtering the journal by time, object and class.
 
-use quartermaster_core::domain::name::hex;
 use quartermaster_testkit::world::{license, seats};
 use serde_json::{Value, json};
 
@@ -81,7 +80,7 @@ async fn times_and_audit_records_are_found_behind_more_records_than_a_request_re
 #[tokio::test]
 async fn the_records_of_an_object_include_refusals() {
     let estate = Estate::new();
-    let main = hex(&license("main", 0).id);
+    let main = hex::encode(license("main", 0).id);
     estate.install(seats("desks", "review", 1, 0));
     estate.pool("web", 10, "a").await;
     estate.pool("webshop", 10, "b").await;

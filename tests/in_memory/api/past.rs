@@ -7,7 +7,6 @@ use quartermaster_api::native::routes::ROUTES;
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use serde_json::{Value, json};
 
@@ -131,7 +130,7 @@ impl World {
     fn license(&self, number: u64) -> String {
         let state = self.cluster.in_memory.view().state;
         let licenses = &state.licensing.licenses;
-        hex(licenses.keys().nth(number as usize % licenses.len()).expect("a license"))
+        hex::encode(licenses.keys().nth(number as usize % licenses.len()).expect("a license"))
     }
 
     /// A request for every route that reads the state, ready for one more parameter.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::health::{Digest, Row, is_urgent};
 use quartermaster_testkit::seeds;
@@ -111,7 +110,7 @@ impl Site {
         for _ in 0..OTHER_OBJECTS {
             let days_left = 1 + self.dice.below(29);
             let license = License { expires: Moment(BEGIN + (TODAY + days_left) * DAY), ..license(&self.name(), 10) };
-            self.expect("license_expiring", &hex(&license.id), 30 - days_left);
+            self.expect("license_expiring", &hex::encode(license.id), 30 - days_left);
             self.estate.install(license);
         }
     }

@@ -5,7 +5,6 @@ use proptest::prelude::*;
 use quartermaster_api::native::journal_view;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::engine::record::Record;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::history;
 
@@ -35,7 +34,7 @@ async fn no_secret_appears_in_any_response() {
     let document = license("enterprise");
     let secret = "a secret that nobody may see";
     let user = serde_json::json!({"name": "ann", "password": secret, "roles": ["viewer"]}).to_string();
-    let ticket = hex(&sha256(&[b"ticket"]));
+    let ticket = hex::encode(sha256(&[b"ticket"]));
     let ticket_request = serde_json::json!({"secret_hash": ticket}).to_string();
     for (path, body) in
         [("keys", &key), ("licenses", &document), ("users", &user), ("cluster/tickets", &ticket_request)]
@@ -53,7 +52,7 @@ async fn no_secret_appears_in_any_response() {
     assert_eq!(wrong.0, 401);
 
     let armor = document.lines().nth(4).expect("has a payload");
-    let hashes = [hex(&sha256(&[token.as_bytes()])), ticket];
+    let hashes = [hex::encode(sha256(&[token.as_bytes()])), ticket];
     let mut secrets = vec![secret, PASSWORD, "guessed wrong", "$argon2id$", &token, armor];
     secrets.extend(hashes.iter().map(String::as_str));
     for path in PATHS {

@@ -151,17 +151,13 @@ async fn every_documented_write_does_what_its_line_says() {
         assert_eq!(status, 201, "{text}");
         assert!(text.contains("payload"), "the answer shows the document: {text}");
         let licenses: Vec<String> =
-            cluster.in_memory.view().state.licensing.licenses.keys().map(|id| hex(id)).collect();
+            cluster.in_memory.view().state.licensing.licenses.keys().map(hex::encode_upper).collect();
         let removed = &mut 0;
         for hash in licenses {
             *removed += u32::from(ask("DELETE", &format!("licenses/{hash}"), "").await.0 == 200);
         }
         assert_eq!(*removed, 2, "the last license of the active group stays");
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    quartermaster_core::domain::name::hex(bytes).to_uppercase()
 }
 
 /// A path of the route with something in its braces.

@@ -7,7 +7,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::engine::record::StoredRecord;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::audit::report::{Part, Report, Scope, verify, verify_stream};
 use quartermaster_presentation::audit::{Chain, JournalHashes, Position};
@@ -155,7 +154,7 @@ fn signed_again(world: &World, keys: &Keys, file: &str, (from, to): (&str, &str)
     let (old, note) = (&files[file], &files["signature.txt"]);
     assert!(old.contains(from), "{old}");
     let new = old.replace(from, to);
-    let [old_hash, new_hash] = [old, &new].map(|text| hex(&sha256(&[text.as_bytes()])));
+    let [old_hash, new_hash] = [old, &new].map(|text| hex::encode(sha256(&[text.as_bytes()])));
     let body = note[..=note.find("\n\n").expect("a body")].replace(&old_hash, &new_hash);
     let mut notes = std::iter::repeat_with(|| {
         let (signature, certificate) = (keys.signer.sign(body.as_bytes()).expect("signed"), keys.signer.certificate());

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::seeds;
 
@@ -124,7 +123,7 @@ impl Site {
         let items = lines(&items, "kind name");
 
         for (index, license) in self.expiring() {
-            let id = hex(&license_id(index));
+            let id = hex::encode(license_id(index));
             let warns = items.iter().any(|item| item.ends_with(&id));
             let model = &self.pair.model;
             let mut results = Vec::new();

@@ -1,6 +1,5 @@
 //! Compares the product's API responses with the model.
 
-use quartermaster_core::domain::name::hex;
 use serde_json::{Value, json};
 
 use super::history::SLAVES;
@@ -258,7 +257,7 @@ impl Pair {
             gauge("pool_warnings", &labels, model.warnings(|_| Some(index)).len() as u64);
         }
         for (index, license) in installed(model) {
-            let labels = format!("license={:?}", hex(&license_id(index)[..6]));
+            let labels = format!("license={:?}", hex::encode(&license_id(index)[..6]));
             gauge("license_covered", &labels, model.warned_drop_of(license).is_none().into());
         }
         gauge("seats_limit", "product=\"review\"", model.seats());

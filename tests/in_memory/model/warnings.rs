@@ -3,7 +3,6 @@
 //! The model knows from its own history what is licensed and what was used. The items of `GET /attention` decide the
 //! state of `status --check`, which warns unless all of them are notes.
 
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::seeds;
 use serde_json::Value;
@@ -186,7 +185,7 @@ impl Site {
         let mut warnings = Vec::new();
         for (index, license) in self.staggered() {
             let Some((before, after)) = model.drop_of(&license) else { continue };
-            let id = hex(&license_id(index));
+            let id = hex::encode(license_id(index));
             if model.acceptance_of(&license).is_none() || model.now <= license.expires + 30 * DAY {
                 drops.push(format!("{id} {before} {after}"));
             }

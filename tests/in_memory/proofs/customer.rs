@@ -11,7 +11,6 @@ use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, Us
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::{Format, LicenseId};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
@@ -74,7 +73,7 @@ impl Customer {
         context.signer = Some(CurrentSigner::new(Arc::new(keys.signer)));
         let (token, hash) = token::fresh().expect("a token");
         let (cluster, site) = (Cluster { in_memory, context: Arc::new(context) }, site(&keys.ca).expect("a site"));
-        let customer = Customer { cluster, token, site: hex(&site), now: BEGIN, ahead: 0 };
+        let customer = Customer { cluster, token, site: hex::encode(site), now: BEGIN, ahead: 0 };
         assert!(customer.accepts(Command::TrustKey(vendor().public().expect("a key").trusted("vendor".into()))));
         let (user, kind, label, ttl_ms) = ("admin".into(), TokenKind::Api, "".into(), 366 * DAY);
         assert!(customer.accepts(Command::User(UserCommand::CreateToken { user, hash, kind, label, ttl_ms })));

@@ -208,6 +208,34 @@ fn every_toml_reader_names_a_no_break_space_and_an_empty_file() {
 }
 
 #[test]
+fn a_file_that_is_not_text_is_refused_with_the_expected_format() {
+    let cluster = cluster();
+    for content in [&b"log = 'B\xe4r'\n"[..], b"l\0o\0g\0", b"log = 'info'\n\0\0"] {
+        fs::write(cluster.path("file.toml"), content).unwrap();
+        for line in TOML_READERS {
+            cluster.run(line).fails().prints_to_stderr("the file must be plain text in UTF-8");
+        }
+    }
+
+    fs::write(cluster.path("key.der"), b"0\x82\x01\x22").unwrap();
+    for line in ["key trust key.der", "cluster site key.der", "status --ca key.der"] {
+        cluster.run(line).fails().prints_to_stderr("the file must be in PEM format");
+    }
+}
+
+#[test]
+fn a_license_and_a_key_may_end_in_nuls() {
+    let cluster = Cluster::start(1);
+    let license = cluster.signed_license("1GB");
+    let key = fs::read(cluster.path("issuer.pem.pub")).unwrap();
+    fs::write(cluster.path("padded.license"), [license, vec![0; 9]].concat()).unwrap();
+    fs::write(cluster.path("padded.pub"), [key, vec![0]].concat()).unwrap();
+
+    cluster.run("license inspect padded.license --key padded.pub").succeeds().prints("1GB");
+    cluster.run("license add padded.license").succeeds().prints("1GB");
+}
+
+#[test]
 fn a_rejected_password_key_is_not_echoed() {
     let cluster = Cluster::start(1);
     fs::write(cluster.path("file.toml"), "[[source]]\nname = 'a'\npassword = 'tangerine'\n").unwrap();

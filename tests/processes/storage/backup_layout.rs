@@ -7,7 +7,6 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 use quartermaster_system::identity::verify_signature;
 use serde::{Deserialize, Serialize};
 
@@ -111,7 +110,7 @@ fn check(backup: &[u8]) -> Head {
 
     let listed: Vec<Listed<'_>> = std::iter::once(first)
         .chain(state)
-        .map(|(name, content)| Listed { name, bytes: content.len(), sha256: hex(&sha256(&[content])) })
+        .map(|(name, content)| Listed { name, bytes: content.len(), sha256: hex::encode(sha256(&[content])) })
         .collect();
     assert!(pretty(&listed) == files.1, "the layout of files.json has changed");
 

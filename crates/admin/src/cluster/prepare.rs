@@ -14,7 +14,7 @@ use clap::Args;
 use quartermaster_client::types::{Cluster, Member};
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
-use quartermaster_core::domain::name::{hex, is_name};
+use quartermaster_core::domain::name::is_name;
 use quartermaster_presentation::health::quoted;
 use quartermaster_server::setup::{
     IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
@@ -238,7 +238,7 @@ impl Prepare {
 
         // A restore or rescue gives the cluster a new id, which this copy of the operator directory may not know. The
         // id is added if the cluster has the same site.
-        let site = hex(&quartermaster_system::identity::site(authority.certificate())?);
+        let site = hex::encode(quartermaster_system::identity::site(authority.certificate())?);
         if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
             authority.add_cluster(&self.operator_dir, &cluster.cluster_id)?;
         }

@@ -10,7 +10,6 @@ use clap::Args;
 use quartermaster_client::types::Member;
 use quartermaster_client::{Client, types};
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_core::domain::name::hex;
 use quartermaster_presentation::health::distrusts;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
@@ -184,8 +183,8 @@ pub(super) fn check_trust<'a>(
             .hint("copy both files from the same operator directory"));
     };
     let new = Member {
-        certificates_site: Some(hex(&issuer)),
-        trusted_sites: sites(&identity.ca)?.iter().map(|site| hex(site)).collect(),
+        certificates_site: Some(hex::encode(issuer)),
+        trusted_sites: sites(&identity.ca)?.iter().map(hex::encode).collect(),
         ..Member::default()
     };
 

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
@@ -50,7 +49,7 @@ pub(super) fn config(transport: &Transport) -> Result<ClientConfig, String> {
 }
 
 fn read(file: &Path) -> Result<String, String> {
-    quartermaster_types::text::read(file).map_err(|error| format!("{}: {error}", file.display()))
+    quartermaster_types::text::read_pem(file).map_err(|error| format!("{}: {error}", file.display()))
 }
 
 /// Returns the certificates in a PEM file. There is at least one.
@@ -205,5 +204,5 @@ impl ServerCertVerifier for PinVerifier {
 
 /// Returns the SHA-256 of some bytes, in hex.
 pub(crate) fn hash(bytes: &[u8]) -> String {
-    hex(&sha256(&[bytes]))
+    hex::encode(sha256(&[bytes]))
 }

@@ -15,7 +15,6 @@ mod write;
 use std::io;
 
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
 pub use read::{BackupError, Contents, check, head, unpack};
@@ -101,7 +100,7 @@ impl Head {
     /// Sets the last record in the files and the journal's digest at that record.
     #[must_use]
     pub fn at(self, seq: u64, digest: &Hash) -> Head {
-        Head { seq, digest: hex(digest), ..self }
+        Head { seq, digest: hex::encode(digest), ..self }
     }
 
     /// Returns true if the backup comes from a newer version than this build.
@@ -139,7 +138,7 @@ impl Listing {
 
     fn add(&mut self, name: &str, bytes: u64, sha256: &Hash) {
         let name = serde_json::Value::from(name);
-        let sha256 = hex(sha256);
+        let sha256 = hex::encode(sha256);
         let entry =
             format!("\n  {{\n    \"name\": {name},\n    \"bytes\": {bytes},\n    \"sha256\": \"{sha256}\"\n  }},");
         self.0.extend_from_slice(entry.as_bytes());

@@ -9,7 +9,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::archive::Reader;
 use quartermaster_core::codec::sha256::{Hash, HashingReader, sha256};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::offline;
@@ -168,7 +167,7 @@ pub fn check(dir: &Path, head: &Head, on_progress: impl FnMut(u64, u64)) -> Resu
         }
     })?;
 
-    if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())
+    if (verified.seq, hex::encode(verified.digest).as_str()) != (head.seq, head.digest.as_str())
         || state.cluster_id != head.cluster_id
     {
         return Err(changed("the backup's contents do not match its header"));

@@ -26,7 +26,7 @@ use super::{VERSION, license, media, warnings};
 use crate::Call;
 use crate::error::{ApiError, BadRequest};
 use crate::license_install::signing_advice;
-use crate::request::check_depth;
+use crate::request::{NOT_TEXT, check_depth};
 use crate::response::Response;
 use crate::router::Result;
 
@@ -269,8 +269,7 @@ pub(super) async fn put(call: &mut Call) -> Result {
 
 /// Parses and verifies an upload, and submits it. Refusals that Elasticsearch reports with status 200 become outcomes.
 async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<UploadOutcome> {
-    let text = &text::decode(body)
-        .map_err(|error| LicenseError::Unreadable(format!("a license must be text, but the body is {error}")))?;
+    let text = &text::decode_padded(body).map_err(|_not_text| LicenseError::Unreadable(NOT_TEXT.to_owned()))?;
     check_depth(body)?;
     let state = &call.view().state;
     let Some(envelope) = choose_license(elastic::parse_all(text)?, state) else {

@@ -41,7 +41,7 @@ pub(super) fn read(folder: &Path, name: &str, max_bytes: usize) -> Result<String
     // The file may have grown since the check, so limit the read too.
     let mut bounded = File::from(file).take(max_bytes as u64 + 1);
     bounded.read_to_end(&mut bytes).map_err(|_io| UnreadableFile)?;
-    let text = text::decode(&bytes).map_err(|_not_text| UnreadableFile)?;
+    let text = text::decode_padded(&bytes).map_err(|_not_text| UnreadableFile)?;
     if bytes.len() > max_bytes { Err(UnreadableFile) } else { Ok(text.into_owned()) }
 }
 

@@ -4,7 +4,6 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use hyper::StatusCode;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_presentation::refusal_messages;
 
@@ -32,7 +31,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         | Refusal::NoSuchUser { user: name } => missing(name),
         Refusal::LicenseExists { license } => conflict(format!(
             "failed to add because: stack already has this license, cannot add again: {}",
-            hex(license).to_ascii_uppercase()
+            hex::encode(license).to_ascii_uppercase()
         )),
         Refusal::LicenseExpired { expired } => bad(format!("failed to add because: the license expired at {expired}")),
         Refusal::NoSuchKey { key } => {
@@ -43,14 +42,14 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         }
         Refusal::LicenseRevoked { license } => bad(format!(
             "failed to add because: license {} was permanently revoked. Ask the issuer for a new one.",
-            hex(license).to_ascii_uppercase()
+            hex::encode(license).to_ascii_uppercase()
         )),
         Refusal::LicenseSuperseded { number, newest } => {
             bad(format!("failed to add because: issue {number} of this license is superseded by issue {newest}"))
         }
         Refusal::LicenseRemovedForGood { license } => bad(format!(
             "failed to add because: license {} was removed, and its terms do not allow adding it again",
-            hex(license).to_ascii_uppercase()
+            hex::encode(license).to_ascii_uppercase()
         )),
         Refusal::NotYetValid { starts } => {
             bad(format!("failed to add because: the license is not valid until {starts}"))

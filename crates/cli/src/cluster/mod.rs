@@ -12,7 +12,6 @@ use std::time::Duration;
 use clap::Subcommand;
 use quartermaster_client::types::{Cluster, MemberAddresses, MemberRole, NewLeader};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::name::hex;
 use quartermaster_presentation::address::{API_HINT, api_host, check_peer};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::furthest;
@@ -202,7 +201,7 @@ async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
     /// Maximum size of a certificate file, in bytes.
     const MAX_PEM_BYTES: usize = 1 << 20;
     let site = match file {
-        Some(file) => hex(&identity::site(&files::read_text(file, MAX_PEM_BYTES)?)?),
+        Some(file) => hex::encode(identity::site(&files::read_pem(file, MAX_PEM_BYTES)?)?),
         None => {
             let too_old = || {
                 Failure::failed("this node's version cannot report the site id")

@@ -10,7 +10,7 @@ use quartermaster_client::Request;
 use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{License, Term};
-use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text, hex};
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text};
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
@@ -42,7 +42,7 @@ impl NewLicense {
     pub(super) fn step(&self) -> Step {
         let name = if self.license.label.is_empty() { &self.file } else { &*self.license.label };
         // Without a label or a product, the file's name says more than the id would.
-        let id = hex(&self.license.id);
+        let id = hex::encode(self.license.id);
         let display_name = Some(display_name(&self.license)).filter(|shown| !id.starts_with(shown));
         Step { display_name, ..Step::new(Action::Create, Kind::Licenses, name, self.request()) }
     }
@@ -107,7 +107,7 @@ pub(super) fn licenses(
     for file in &wanted.licenses {
         let at = ["licenses", file];
         let text =
-            files::read_text(&dir.join(file), MAX_DOCUMENT_BYTES).map_err(|failure| fault(&at, failure.message))?;
+            files::read_license(&dir.join(file), MAX_DOCUMENT_BYTES).map_err(|failure| fault(&at, failure.message))?;
         let license = signing::read_license(&text, keys).map_err(|problem| fault(&at, format!("{file}: {problem}")))?;
         if license.expires <= now {
             print::say(&format!("warning: {file} has expired; skipping it"));
@@ -130,7 +130,7 @@ pub(super) fn licenses(
             ));
         }
 
-        if current.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
+        if current.licenses.iter().all(|installed| installed.id != hex::encode(license.id)) {
             new.push(NewLicense { file: file.clone(), license });
         }
     }

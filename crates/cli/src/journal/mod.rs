@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quartermaster_client::Request;
-use quartermaster_core::domain::name::hex;
 use serde_json::json;
 
 use super::print::{self, Field, Kind};
@@ -94,7 +93,7 @@ fn recompute<S: Server>(context: &Context, data_dir: &Path) -> Result<(), Failur
 
     let output = json!({
         "seq": verified.seq,
-        "digest": hex(&verified.digest),
+        "digest": hex::encode(verified.digest),
         "records": verified.records,
         "dropped": verified.dropped,
     });

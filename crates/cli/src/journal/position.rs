@@ -6,9 +6,10 @@
 
 use std::path::Path;
 
+use hex::FromHex as _;
 use quartermaster_client::types::{JournalChain, SignedPosition};
 use quartermaster_client::{Client, Request};
-use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_presentation::audit::{JournalHashes, Position};
 use quartermaster_presentation::fields::name;
 use serde_json::json;
@@ -72,7 +73,7 @@ pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: 
 
     let output = json!({
         "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,
-        "time": position.time.to_string(), "digest": hex(&position.digest), "checked": checked,
+        "time": position.time.to_string(), "digest": hex::encode(position.digest), "checked": checked,
     });
     context.out.one(&output, &FIELDS)
 }
@@ -104,7 +105,8 @@ async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Jou
         ));
     }
 
-    let audit = from_hex(&chain.audit)
-        .ok_or_else(|| Failure::failed("invalid response: the head of the audit chain is missing"))?;
-    Ok((chain.seq == position.seq).then(|| JournalHashes { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
+    let audit = Hash::from_hex(&chain.audit)
+        .map_err(|_not_hex| Failure::failed("invalid response: the head of the audit chain is missing"))?;
+    Ok((chain.seq == position.seq)
+        .then(|| JournalHashes { audit, digest: chain.digest.as_deref().and_then(|text| Hash::from_hex(text).ok()) }))
 }

@@ -22,7 +22,7 @@ pub(super) async fn run(context: &Context, files: Vec<PathBuf>, instead_of: Vec<
     let replaced = replaced_ids(&client, instead_of).await?;
 
     let documents: Vec<_> = files.iter().map(|file| files::read(file, MAX_DOCUMENT_BYTES)).collect();
-    let texts = documents.iter().flatten().filter_map(|document| text::decode(document).ok());
+    let texts = documents.iter().flatten().filter_map(|document| text::decode_padded(document).ok());
     let planned = texts.map(|text| PlannedLicense::new(text, replaced.clone())).collect();
     let mut batch = Batch::begin(context, &client, planned).await;
 
@@ -81,7 +81,7 @@ pub(super) async fn run(context: &Context, files: Vec<PathBuf>, instead_of: Vec<
 
 fn explain(error: ClientError, document: &[u8]) -> Failure {
     if let ClientError::Refused { error, .. } = &error
-        && let Ok(text) = text::decode(document)
+        && let Ok(text) = text::decode_padded(document)
         && let Some(failure) = vendor::diagnose(&text, &error.code)
     {
         return failure;

@@ -150,7 +150,7 @@ impl From<Obstacle> for Failure {
 
 fn read(path: &Path) -> Result<Input, Failure> {
     let file = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
-    let input = Input::parse(&file, &files::read_text(path, MAX_INPUT_BYTES)?)?;
+    let input = Input::parse(&file, &files::read_license(path, MAX_INPUT_BYTES)?)?;
     if input.license_count() == 0 {
         warnings::warn(&format!("{file} lists no licenses"));
     }

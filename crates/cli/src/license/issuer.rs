@@ -69,7 +69,7 @@ impl Issuer {
         let key = if is_new {
             SigningKey::generate(algorithm)?
         } else {
-            SigningKey::from_pem(&files::read_text(&path, MAX_KEY_BYTES)?)
+            SigningKey::from_pem(&files::read_pem(&path, MAX_KEY_BYTES)?)
                 .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?
         };
 

@@ -99,7 +99,7 @@ impl KeyCommand {
 
 /// Reads a public key. Its label defaults to the file name.
 pub(crate) fn read_public(file: &Path, label: Option<String>) -> Result<TrustedKey, Failure> {
-    let key = PublicKey::parse(&files::read_text(file, MAX_KEY_BYTES)?)
+    let key = PublicKey::parse(&files::read_pem(file, MAX_KEY_BYTES)?)
         .map_err(|problem| Failure::usage(format!("{}: {problem}", file.display())))?;
     let label = label.unwrap_or_else(|| {
         file.file_stem().map(|stem| stem.to_string_lossy().trim_end_matches(".pem").to_owned()).unwrap_or_default()

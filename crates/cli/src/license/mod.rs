@@ -25,7 +25,7 @@ use help::{EXAMPLES, SIGN_EXAMPLES};
 use quartermaster_client::{Client, Request, types};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
-use quartermaster_core::domain::name::{Map, hex};
+use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
@@ -201,7 +201,7 @@ impl LicenseCommand {
             LicenseCommand::Issue(issue) => issue.run(context).await,
             LicenseCommand::Keygen { algorithm, out, public } => keygen(context, algorithm, out, public),
             LicenseCommand::Sign { format, key, claims, request_body, out } => {
-                let key = SigningKey::from_pem(&files::read_text(&key, MAX_KEY_BYTES)?)?;
+                let key = SigningKey::from_pem(&files::read_pem(&key, MAX_KEY_BYTES)?)?;
                 let claims = files::read_text(&claims, MAX_DOCUMENT_BYTES)?;
                 let claims = vendor::claims(&claims, format)?;
                 let mut document = signing::sign(format, &key, claims, now())?;
@@ -379,7 +379,7 @@ fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf
 }
 
 fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<(), Failure> {
-    let text = files::read_text(&file, MAX_DOCUMENT_BYTES)?;
+    let text = files::read_license(&file, MAX_DOCUMENT_BYTES)?;
     let keys = key_files.iter().map(|path| key::read_public(path, None)).collect::<Result<Vec<_>, Failure>>()?;
     let keys: Map<_, _> = keys.into_iter().map(|key| (key.id.clone(), key)).collect();
 
@@ -461,7 +461,7 @@ fn validity(license: &License, now: Moment) -> String {
 /// Converts a license that is not installed to JSON, with the API's field names.
 fn license_json(license: &License) -> Value {
     json!({
-        "id": hex(&license.id),
+        "id": hex::encode(license.id),
         "label": license.label.as_str(),
         "owner": license.owner.as_str(),
         "kind": license.kind.as_str(),

@@ -15,7 +15,6 @@ use quartermaster_client::types::{
 };
 use quartermaster_client::{Client, ClientError, Expected, PROOF_BYTES, Program, Request};
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::borrow_proof::{Borrowed, FORMAT};
 use quartermaster_presentation::fields::{name, pointer};
@@ -180,7 +179,9 @@ async fn site_bound_proof(client: &Client, id: u64) -> Result<Option<Map<String,
 
     // A proof has the claims of site-bound licenses only, but those may be renewals that have not begun.
     let is_current = |claims: &SignedClaims| {
-        STANDARD.decode(&claims.payload).is_ok_and(|payload| statement.licenses.contains(&hex(&sha256(&[&payload]))))
+        STANDARD
+            .decode(&claims.payload)
+            .is_ok_and(|payload| statement.licenses.contains(&hex::encode(sha256(&[&payload]))))
     };
     // If none of them has room for the seat, the statement says that it has ended.
     let is_covered = statement.ends_ms > statement.time_ms && proof.licenses.iter().any(is_current);

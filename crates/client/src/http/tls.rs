@@ -104,8 +104,8 @@ fn roots(pem: &[u8]) -> Result<rustls::RootCertStore, ClientError> {
     }
 
     if roots.is_empty() {
-        let reason = text::decode(pem).err().map(|error| error.to_string());
-        return Err(invalid(reason.unwrap_or_else(|| "no PEM certificate found".to_owned())));
+        let reason = if text::decode_padded(pem).is_ok() { "no PEM certificate found" } else { text::NOT_PEM };
+        return Err(invalid(reason.to_owned()));
     }
     Ok(roots)
 }

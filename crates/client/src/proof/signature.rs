@@ -3,7 +3,6 @@
 //! This module checks that the attached node certificate has signed the statement, and that the attached CA has issued
 //! that certificate. It does not decide whether to trust the CA: the caller checks that the vendor's licenses name it.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -47,8 +46,5 @@ pub(super) fn verify(proof: &SeatProof) -> Result<(SeatStatement, String), Proof
 
 /// Returns the SHA-256 hash in hex.
 pub(super) fn sha256(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().fold(String::new(), |mut hex, byte| {
-        write!(hex, "{byte:02x}").expect("writing to a String cannot fail");
-        hex
-    })
+    hex::encode(digest(&SHA256, bytes))
 }

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 use hyper::StatusCode;
 use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 
 use super::api::{Problem, Result};
 
@@ -22,7 +21,7 @@ const FILES: [Asset; 4] = [
     Asset { name: "icon.svg", content_type: "image/svg+xml", text: include_str!("icon.svg") },
 ];
 
-static HASH: LazyLock<String> = LazyLock::new(|| hex(&sha256(&FILES.map(|asset| asset.text.as_bytes()))[..6]));
+static HASH: LazyLock<String> = LazyLock::new(|| hex::encode(&sha256(&FILES.map(|asset| asset.text.as_bytes()))[..6]));
 
 pub(super) fn address(name: &str) -> String {
     format!("/ui/assets/{}-{name}", *HASH)

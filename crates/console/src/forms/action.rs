@@ -9,7 +9,6 @@ use quartermaster_api::native::routes::ROUTES;
 use quartermaster_api::router::Route;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::name::hex;
 use serde_json::{Map, Value};
 
 use super::field::Field;
@@ -158,5 +157,5 @@ impl Action {
 
 /// Returns a short hash of the bytes.
 pub(super) fn fingerprint(bytes: &[u8]) -> String {
-    hex(&sha256(&[bytes])[..12])
+    hex::encode(&sha256(&[bytes])[..12])
 }

@@ -67,8 +67,7 @@ impl Values {
             let name = part.name().unwrap_or_default().to_owned();
             let file_name = part.file_name().map(str::to_owned);
             let bytes = part.bytes().await.map_err(unreadable)?;
-            let text = text::decode(&bytes)
-                .map_err(|error| Problem::bad_input(format!("expected text, but the file is {error}")))?;
+            let text = text::decode_padded(&bytes).map_err(|error| Problem::bad_input(error.to_string()))?;
             match file_name {
                 // If no file was chosen, a browser sends one without a name.
                 Some(file) if name == UPLOADS && !file.is_empty() => {

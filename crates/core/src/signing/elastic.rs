@@ -25,7 +25,7 @@ use super::{LicenseError, SignError, Signer, json as strict};
 use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::{Format, License};
-use crate::domain::name::{Name, hex};
+use crate::domain::name::Name;
 use crate::domain::time::Moment;
 
 /// The oldest supported version. Version 1 signs fields that licenses no longer have.
@@ -190,7 +190,7 @@ pub(super) fn is_vendor_signature(encoded: &str) -> bool {
     // The base64 of an RSA key in DER starts with these letters.
     let is_own_key = u32::from_be_bytes(*version) < FINGERPRINT_VERSION && fingerprint.starts_with(b"MII");
     let is_longer_than_hash = fingerprint.len() > VENDOR_FINGERPRINT.len() / 2;
-    (is_longer_than_hash && !is_own_key) || hex(&fingerprint) == VENDOR_FINGERPRINT
+    (is_longer_than_hash && !is_own_key) || hex::encode(fingerprint) == VENDOR_FINGERPRINT
 }
 
 /// Returns the fingerprint and the signature in the bytes after the version, or `None` if any bytes are left over.

@@ -17,7 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::pem;
 use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
-use crate::domain::name::{Name, hex};
+use crate::domain::name::Name;
 use crate::domain::time::Moment;
 
 /// Maximum size of a key file, in bytes: an RSA-2048 private key in PEM takes 1.7 KiB.
@@ -50,7 +50,7 @@ pub fn key_id(algorithm: Algorithm, hash: &[u8]) -> Name {
         Algorithm::Ed25519 => "ed25519",
         Algorithm::Rsa2048 => "rsa",
     };
-    let digits = hex(hash);
+    let digits = hex::encode(hash);
     format!("{kind}:{}", &digits[..digits.len().min(KEY_ID_HEX)]).into()
 }
 

@@ -4,6 +4,7 @@
 //! require it. `releases_until` is the latest release date that the license covers, `grace` is how long the program may
 //! keep running after its lease was not renewed, and `borrow_for` is how long a seat may be taken offline.
 
+use hex::FromHex as _;
 use quartermaster_types::duration;
 use serde_json::Value;
 
@@ -12,7 +13,6 @@ use super::claims::{Bound, Fields, bad};
 use super::native::rfc3339;
 use crate::codec::sha256::Hash;
 use crate::domain::license::program::{MAX_SITES, ProgramTerms};
-use crate::domain::name::{from_hex, hex};
 use crate::domain::time::NEVER;
 
 /// Maximum grace period and maximum borrow duration.
@@ -44,7 +44,7 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, License
 fn site(text: &str) -> Result<Hash, LicenseError> {
     let invalid =
         || bad("sites", format!("invalid site `{text}`: expected the 64 hex digits from `quartermaster cluster site`"));
-    from_hex(&text.to_ascii_lowercase()).ok_or_else(invalid)
+    Hash::from_hex(text).map_err(|_not_hex| invalid())
 }
 
 /// Reads a duration, given in whole seconds or with a unit, and returns it in milliseconds. An absent claim gives 0.
@@ -66,7 +66,7 @@ fn duration_ms(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseE
 
 /// Adds the terms to a payload, in the canonical form that programs parse.
 pub(super) fn write(terms: &ProgramTerms, payload: &mut Value) {
-    payload["sites"] = terms.sites.iter().map(|site| hex(site)).collect();
+    payload["sites"] = terms.sites.iter().map(hex::encode).collect();
     payload["grace"] = Value::from(terms.grace_ms / 1_000);
     payload["borrow_for"] = Value::from(terms.borrow_ms / 1_000);
     if terms.releases_until != NEVER {

@@ -32,7 +32,7 @@ use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::stack::{POOLABLE_GROUP, group_of_stack};
 use crate::domain::license::{Format, License, MAX_WINDOW_DAYS, Meter, Term};
-use crate::domain::name::{MAX_NAME_CHARS, Name, Set, hex};
+use crate::domain::name::{MAX_NAME_CHARS, Name, Set};
 use crate::domain::time::{Moment, NEVER};
 
 /// Maximum number of nodes that a document may have: a thousand features and as many sourcetypes, and white space
@@ -332,7 +332,7 @@ fn stack_of(kind: &str, sourcetypes: &Set<Name>) -> Name {
     let lower = kind.to_lowercase();
     if lower == FIXED_SOURCETYPE {
         let names: Vec<&str> = sourcetypes.iter().map(AsRef::as_ref).collect();
-        return format!("{FIXED_SOURCETYPE}_{}", hex(&sha256(&[names.join(",").as_bytes()]))).into();
+        return format!("{FIXED_SOURCETYPE}_{}", hex::encode(sha256(&[names.join(",").as_bytes()]))).into();
     }
     if group_of_stack(&lower).is_some() { lower.into() } else { "enterprise".into() }
 }

@@ -58,7 +58,7 @@ fn unwrapped(text: &str) -> Vec<String> {
 }
 
 fn decoded(bytes: &[u8]) -> Option<String> {
-    text::decode(bytes).ok().map(Cow::into_owned)
+    text::decode_padded(bytes).ok().map(Cow::into_owned)
 }
 
 /// Decodes the quoted-printable encoding of mail.

@@ -148,7 +148,7 @@ fn a_crowd_survives_a_checkpoint() {
     println!("loaded and compared in {:?}", begun.elapsed());
     let begun = Instant::now();
     let digest = world.ledger.state_digest();
-    println!("state digest in {:?}: {}", begun.elapsed(), quartermaster_core::domain::name::hex(&digest));
+    println!("state digest in {:?}: {}", begun.elapsed(), hex::encode(digest));
 
     for spread in [1, 997] {
         let slaves = (0..1_000_u64).map(|number| (number * spread * 7) % slaves);

@@ -22,7 +22,7 @@ use quartermaster_core::domain::license::acceptance::{Acceptance, Remainder};
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
 use quartermaster_core::domain::license::{Format, License, Term};
-use quartermaster_core::domain::name::{Map, Name, Set, hex};
+use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
@@ -455,9 +455,8 @@ pub(crate) fn list(file: &str) -> (PathBuf, Vec<(String, Vec<u8>)>) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden").join(file);
     let text = fs::read_to_string(&path).unwrap_or_default();
     let line = |line: &str| {
-        let (name, hex) = line.split_once(' ').expect("a line is a name and its bytes");
-        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
-        (name.to_owned(), (0..hex.len()).step_by(2).map(byte).collect())
+        let (name, digits) = line.split_once(' ').expect("a line is a name and its bytes");
+        (name.to_owned(), hex::decode(digits).expect("hexadecimal"))
     };
     let lines = text.lines().map(line).collect();
     (path, lines)
@@ -474,13 +473,13 @@ pub(crate) fn golden_lines(file: &str, today: &[(impl AsRef<str>, Vec<u8>)]) -> 
         assert!(
             std::env::var_os("UPDATE").is_some(),
             "tests/golden/{file} lacks this {name}; if it is new, add it with UPDATE=1: {}",
-            hex(bytes)
+            hex::encode(bytes)
         );
         lines.push((name.to_owned(), bytes.clone()));
     }
     if std::env::var_os("UPDATE").is_some() {
         let text = lines.iter().fold(String::new(), |mut text, (name, bytes)| {
-            writeln!(text, "{name} {}", hex(bytes)).expect("writing to a string cannot fail");
+            writeln!(text, "{name} {}", hex::encode(bytes)).expect("writing to a string cannot fail");
             text
         });
         fs::write(path, text).expect("a golden file is written");

@@ -7,8 +7,8 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hex::FromHex as _;
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::name::from_hex;
 use quartermaster_system::identity::{PeerName, Signer, verify_by_node};
 
 use super::{VerifyError, invalid};
@@ -75,7 +75,7 @@ impl Note {
     }
 
     pub(super) fn hash(&self, name: &str) -> Result<Hash, VerifyError> {
-        self.all(name).next().and_then(from_hex).ok_or_else(|| unreadable(name))
+        self.all(name).next().and_then(|text| Hash::from_hex(text).ok()).ok_or_else(|| unreadable(name))
     }
 }
 

@@ -5,7 +5,7 @@
 
 use chrono::{DateTime, Utc};
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_system::identity::Signer;
@@ -93,8 +93,8 @@ impl Position {
             ("authority", self.authority.to_string()),
             ("record", self.seq.to_string()),
             ("time", self.time.to_string()),
-            ("digest", hex(&self.digest)),
-            ("audit", hex(&self.audit)),
+            ("digest", hex::encode(self.digest)),
+            ("audit", hex::encode(self.audit)),
         ]
     }
 

@@ -1,7 +1,7 @@
 //! A vendor's license, and how it relates to an installed one.
 
+use hex::FromHex as _;
 use quartermaster_core::domain::license::{Format, LicenseId};
-use quartermaster_core::domain::name::from_hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::{License, Term, Timestamp};
 
@@ -71,7 +71,7 @@ impl Original {
     /// Returns true if only the terms can tell whether `other` is a copy. A Splunk file has only a `guid`, and the
     /// response of an older Splunk has only a hash.
     pub(super) fn may_have_copy(&self, other: &License) -> bool {
-        let is_hash = |license: &License| from_hex::<{ size_of::<LicenseId>() }>(&license.issue).is_some();
+        let is_hash = |license: &License| LicenseId::from_hex(license.issue.as_str()).is_ok();
         self.terms.format == Format::Splunk
             && self.terms.alias.is_none()
             && (&self.license.format, self.license.created) == (&other.format, other.created)

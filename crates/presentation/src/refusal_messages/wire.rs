@@ -3,7 +3,6 @@
 //! Nearly every variant maps to the public one of the same meaning.
 
 use quartermaster_core::domain::account::oidc::OidcRefusal;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_types::api::Refusal as Wire;
 
@@ -33,7 +32,7 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::KeyExists { key } => Wire::KeyExists { key: truncate(key) },
         Refusal::KeyDistrusted { key, since } => Wire::KeyDistrusted { key: truncate(key), since: (*since).into() },
         Refusal::NoSuchLicense { license } => Wire::NoSuchLicense { name: truncate(license) },
-        Refusal::LicenseExists { license } => Wire::LicenseExists { license: hex(license) },
+        Refusal::LicenseExists { license } => Wire::LicenseExists { license: hex::encode(license) },
         Refusal::LicenseExpired { expired } => Wire::LicenseExpired { expired: expired.unless_never() },
         Refusal::LastLicenseOfActiveGroup { group } => Wire::LastLicenseOfActiveGroup { group: truncate(group) },
         Refusal::BadStack { stack, group } => Wire::BadStack { stack: truncate(stack), group: truncate(group) },
@@ -166,8 +165,8 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::AuditThreshold { seat_type, read, asked, threshold } => {
             Wire::AuditThreshold { r#type: truncate(seat_type), read: *read, asked: *asked, threshold: *threshold }
         }
-        Refusal::LicenseRemovedForGood { license } => Wire::LicenseRemovedForGood { license: hex(license) },
-        Refusal::LicenseRevoked { license } => Wire::LicenseRevoked { license: hex(license) },
+        Refusal::LicenseRemovedForGood { license } => Wire::LicenseRemovedForGood { license: hex::encode(license) },
+        Refusal::LicenseRevoked { license } => Wire::LicenseRevoked { license: hex::encode(license) },
         Refusal::LicenseSuperseded { number, newest } => Wire::LicenseSuperseded { number: *number, newest: *newest },
         Refusal::NotYetValid { starts } => Wire::LicenseNotYetValid { starts: (*starts).into() },
         Refusal::OtherCluster { license, cluster } => {

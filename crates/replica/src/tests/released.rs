@@ -9,7 +9,6 @@ use std::path::Path;
 use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15,
@@ -147,7 +146,7 @@ async fn decide_again(release: &str, rules: Rules, seq: u64, digest: &str) {
                 let (stamp, intents) = open_batch(&batch.0).expect("a batch");
                 decided.apply(&stamp, intents.map(|intent| intent.expect("an intent")), |one| again.push(one.stored));
                 if decided.ledger.state.heads.seq == seq {
-                    digest_at_seq = hex(&decided.ledger.state_digest());
+                    digest_at_seq = hex::encode(decided.ledger.state_digest());
                 }
             }
         }

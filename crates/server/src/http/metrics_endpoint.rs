@@ -17,7 +17,7 @@ use quartermaster_api::{Context, DialectId};
 use quartermaster_core::domain::account::token_use;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::{LicenseStatus, Term};
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::transient::{is_idle, is_transient};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
@@ -191,7 +191,7 @@ fn licenses(text: &mut Exposition, state: &State) {
 
     for (id, license) in state.licensing.licenses.iter() {
         // Labels use the first 12 hex digits of the id.
-        let id = hex(&id[..6]);
+        let id = hex::encode(&id[..6]);
         let dialect = format_name(license.format);
         let status = match license.status(state, state.now) {
             LicenseStatus::Valid => "valid",
@@ -221,7 +221,8 @@ fn licenses(text: &mut Exposition, state: &State) {
     }
 
     text.gauge(metrics::LICENSE_INFO, info);
-    let names = state.licensing.licenses.iter().map(|(id, license)| (vec![hex(&id[..6]), display_name(license)], 1.0));
+    let names =
+        state.licensing.licenses.iter().map(|(id, license)| (vec![hex::encode(&id[..6]), display_name(license)], 1.0));
     text.gauge(metrics::LICENSE_NAME, names);
     text.gauge(metrics::LICENSE_START, starts);
     text.gauge(metrics::LICENSE_EXPIRY, ends);
@@ -253,7 +254,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     let mut covered = Vec::new();
     let mut lost = Vec::new();
     for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
-        let id = hex(&license.id[..6]);
+        let id = hex::encode(&license.id[..6]);
         let losses = coverage.warned_losses(license);
         for loss in &losses {
             let [kind, name] = loss.allowance.labels().map(str::to_owned);

@@ -71,7 +71,7 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
         .collect::<Result<Vec<_>, _>>()
         .map_err(|_may_quote_secret| file_error(certificate, text::INVALID_PEM.to_owned()))?;
     if chain.is_empty() {
-        return Err(file_error(certificate, "no certificate found".to_owned()));
+        return Err(file_error(certificate, "no PEM certificate found".to_owned()));
     }
     let private_key = PrivateKeyDer::from_pem_slice(&read(key)?)
         .map_err(|_may_quote_secret| file_error(key, text::INVALID_PEM.to_owned()))?;

@@ -12,7 +12,6 @@ use std::time::Duration;
 use ::metrics::gauge;
 use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::{Hash, sha256};
-use quartermaster_core::domain::name::hex;
 use quartermaster_replica::peers::Security;
 use quartermaster_replica::{CertificateStatus, metrics, resume_panic};
 use quartermaster_system::durable;
@@ -258,7 +257,8 @@ fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
 
 fn copy_if_new(path: &Path, dir: &Path, node: u64) -> Result<(), ReloadError> {
     let new = PreparedNode::read(path)?.ticket.identity;
-    let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
+    let hash =
+        hex::encode(sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
     if text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
         return Ok(());
     }
@@ -278,7 +278,7 @@ fn copy_if_new(path: &Path, dir: &Path, node: u64) -> Result<(), ReloadError> {
 
 /// Returns the number of days until the certificate in `file` expires, if that is soon.
 fn ends_soon(file: &Path) -> Option<i64> {
-    let days = days_left(&text::read(file).ok()?).ok()?;
+    let days = days_left(&text::read_pem(file).ok()?).ok()?;
     (days < WARN_DAYS).then_some(days)
 }
 

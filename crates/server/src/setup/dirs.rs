@@ -54,6 +54,10 @@ pub(super) fn write_private(path: &Path, text: &str) -> Result<(), SetupError> {
     durable::replace(path, text.as_bytes(), durable::PRIVATE).map_err(SetupError::file("write", path))
 }
 
+pub(super) fn read_pem(path: &Path) -> Result<String, SetupError> {
+    quartermaster_types::text::read_pem(path).map_err(SetupError::file("read", path))
+}
+
 pub(super) fn read_text(path: &Path) -> Result<String, SetupError> {
     quartermaster_types::text::read(path).map_err(SetupError::file("read", path))
 }

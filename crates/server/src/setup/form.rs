@@ -95,7 +95,7 @@ impl Form {
         if dirs::create(&shared_dir.0)?.starts_with(dirs::create(&own.data_dir)?) {
             return Err(SetupError::invalid("the shared directory given to --form must be outside --data-dir"));
         }
-        let own_chain = config.tls.as_ref().map(|tls| dirs::read_text(&tls.certificate)).transpose()?;
+        let own_chain = config.tls.as_ref().map(|tls| dirs::read_pem(&tls.certificate)).transpose()?;
         Ok(Some(Plan { shared_dir, own, others, position, plain_peers: config.plain_peers, own_chain }))
     }
 }
@@ -375,7 +375,7 @@ impl Plan {
     /// Returns a client for the other nodes that signs in as the administrator.
     fn client(&self, authority: &ClusterCa) -> Result<Client, SetupError> {
         // With --tls-cert, assume that all nodes use the same CA, found in this node's chain or in the shared directory.
-        let shared = dirs::read_text(&self.shared_dir.api_ca()).unwrap_or_default();
+        let shared = dirs::read_pem(&self.shared_dir.api_ca()).unwrap_or_default();
         let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
         Ok(Client::new(ClientConfig {
             nodes: self.others.iter().map(|other| other.api.clone()).collect(),

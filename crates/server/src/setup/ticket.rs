@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use quartermaster_client::{Client, types};
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 use quartermaster_system::identity::{ClusterCa, Secret, Ticket, TicketMember};
 use quartermaster_types::duration;
 
@@ -26,8 +25,10 @@ impl Grant {
     /// Requests a new node id. The cluster only learns the hash of the secret.
     pub async fn request(client: &Client, ttl: Duration) -> Result<Grant, SetupError> {
         let secret = random_hex(SECRET_BYTES)?;
-        let ticket =
-            types::NewTicket { secret_hash: hex(&sha256(&[secret.as_bytes()])), ttl_ms: Some(duration::millis(ttl)) };
+        let ticket = types::NewTicket {
+            secret_hash: hex::encode(sha256(&[secret.as_bytes()])),
+            ttl_ms: Some(duration::millis(ttl)),
+        };
         let granted = client.create_ticket(&ticket).await?;
         Ok(Grant { granted, secret })
     }
@@ -56,5 +57,5 @@ impl Grant {
 pub fn random_hex(bytes: usize) -> Result<String, SetupError> {
     let mut random = vec![0; bytes];
     aws_lc_rs::rand::fill(&mut random)?;
-    Ok(hex(&random))
+    Ok(hex::encode(random))
 }

@@ -10,7 +10,6 @@ use std::path::Path;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use chrono::{DateTime, Datelike as _, TimeDelta, Utc};
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SigningKey as _, date_time_ymd,
@@ -276,7 +275,7 @@ fn is_reserved(host: &str) -> bool {
 }
 
 fn hash_of(key: &[u8]) -> String {
-    hex(&sha256(&[key]))
+    hex::encode(sha256(&[key]))
 }
 
 /// Generates an ECDSA P-256 key, which every API client supports.

@@ -11,7 +11,7 @@ use crate::durable::{self, PRIVATE};
 /// Only the owner can list or change the directory.
 const PRIVATE_DIR: u32 = 0o700;
 
-/// The maximum size of a key, a certificate, a ticket or a prepared file. These are normally a few kilobytes.
+/// The maximum size of a ticket or a prepared file. These are normally a few kilobytes.
 const MAX_FILE_BYTES: usize = 1 << 20;
 
 /// The certificate of the cluster's CA. The CA's key is not stored on a node.
@@ -92,7 +92,7 @@ pub(super) fn read(path: &Path) -> Result<String, IdentityError> {
 /// Reads a certificate or a key. An empty file is rejected here, because the PEM parser's error would not name the
 /// file.
 pub(super) fn read_pem(path: &Path) -> Result<String, IdentityError> {
-    let text = read(path)?;
+    let text = quartermaster_types::text::read_pem(path).map_err(file_error("read", path))?;
     if text.contains("-----BEGIN ") {
         return Ok(text);
     }

@@ -17,7 +17,6 @@ pub use claims::{Claims, quoted};
 pub use code_flow::{Attempt, Person};
 pub use provider::Provider;
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::name::hex;
 use serde_json::json;
 pub use settings::{CALLBACK_PATH, ProviderSettings, check};
 
@@ -83,7 +82,7 @@ impl Providers {
             }
             text
         });
-        hex(&sha256(&[shared.collect::<String>().as_bytes()])[..8])
+        hex::encode(&sha256(&[shared.collect::<String>().as_bytes()])[..8])
     }
 
     /// Keeps the keys of all providers current, until the future is dropped.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use quartermaster_core::domain::account::license::takes_seat;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::in_force::feature_of;
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::{Session, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::level;
@@ -145,7 +145,7 @@ pub(super) fn license(license: &License, state: &State) -> Value {
     let accounts = license.account_grant().map(|grant| of_accounts(grant.seats + grant.soft_seats));
     let levels = license.levels().filter_map(|level| Some(format!("{} {}", level.limit?, level.level)));
     json!({
-        "license": hex(&license.id), "label": license.label, "state": standing(license.status(state, state.now)),
+        "license": hex::encode(license.id), "label": license.label, "state": standing(license.status(state, state.now)),
         "gives": list(volumes.chain(seats).chain(accounts).chain(levels)), "expires": license.expires.unless_never(),
         "display_name": display_name(license),
     })

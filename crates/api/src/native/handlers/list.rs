@@ -6,7 +6,6 @@
 
 use bytes::Bytes;
 use futures_util::stream;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::projection::select::Search;
 use quartermaster_replica::View;
 use serde::Serialize;
@@ -108,23 +107,13 @@ const HEX: &str = "0x";
 /// Returns the cursor after the row with this key. It is alphanumeric, so it survives clients that do not URL-encode it.
 pub(super) fn cursor(key: &str) -> String {
     let plain = key.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !key.starts_with(HEX);
-    if plain { key.to_owned() } else { format!("{HEX}{}", hex(key.as_bytes())) }
+    if plain { key.to_owned() } else { format!("{HEX}{}", hex::encode(key.as_bytes())) }
 }
 
 /// Decodes a cursor. Text that is not a cursor is used as the key itself.
 pub(super) fn position(cursor: &str) -> String {
-    cursor.strip_prefix(HEX).and_then(decode_hex).unwrap_or_else(|| cursor.to_owned())
-}
-
-fn decode_hex(digits: &str) -> Option<String> {
-    let (pairs, rest) = digits.as_bytes().as_chunks::<2>();
-    if !rest.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return None;
-    }
-
-    let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    let bytes = pairs.iter().map(byte).collect::<Option<Vec<u8>>>()?;
-    String::from_utf8(bytes).ok()
+    let key = cursor.strip_prefix(HEX).and_then(|digits| String::from_utf8(hex::decode(digits).ok()?).ok());
+    key.unwrap_or_else(|| cursor.to_owned())
 }
 
 /// Responds with a page or a stream. `rows` returns the rows after a key. `total` is the length of the whole list, or

@@ -6,7 +6,7 @@ use quartermaster_core::domain::account::user::{Token, User};
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::{DayTotals, DayUse, Event, ReportCounted};
 use quartermaster_core::domain::license::{License, Term};
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::{PoolUid, Quota};
 use quartermaster_core::domain::slave::{Row, pattern};
 use quartermaster_core::domain::state::State;
@@ -46,13 +46,13 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         },
         Event::KeyDistrusted { key } => ApiEvent::KeyDistrusted { key: key.into() },
         Event::LicenseInstalled { license } => ApiEvent::LicenseInstalled { license: self::license(&license) },
-        Event::LicenseRemoved { license } => ApiEvent::LicenseRemoved { license: hex(&license) },
-        Event::LicenseStarted { license } => ApiEvent::LicenseStarted { license: hex(&license) },
-        Event::LicenseExpired { license } => ApiEvent::LicenseExpired { license: hex(&license) },
+        Event::LicenseRemoved { license } => ApiEvent::LicenseRemoved { license: hex::encode(license) },
+        Event::LicenseStarted { license } => ApiEvent::LicenseStarted { license: hex::encode(license) },
+        Event::LicenseExpired { license } => ApiEvent::LicenseExpired { license: hex::encode(license) },
         Event::ExpiryAccepted { license, acceptance } => {
-            ApiEvent::ExpiryAccepted { license: hex(&license), acceptance: convert::acceptance(&acceptance) }
+            ApiEvent::ExpiryAccepted { license: hex::encode(license), acceptance: convert::acceptance(&acceptance) }
         }
-        Event::AcceptanceWithdrawn { license } => ApiEvent::AcceptanceWithdrawn { license: hex(&license) },
+        Event::AcceptanceWithdrawn { license } => ApiEvent::AcceptanceWithdrawn { license: hex::encode(license) },
         Event::WarningsReset { stack, through } => {
             ApiEvent::WarningsReset { stack: stack.into(), through: through.into() }
         }
@@ -81,7 +81,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::DayClosed(closed) => ApiEvent::DayClosed {
             day: closed.day.into(),
             totals: totals(&closed.totals, state),
-            bulk_head: hex(&closed.bulk_head),
+            bulk_head: hex::encode(closed.bulk_head),
             next_day: closed.calendar.today.into(),
         },
         Event::DaySettled { day, totals: all } => ApiEvent::DaySettled { day: day.into(), totals: totals(&all, state) },
@@ -122,7 +122,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
             let lock = |(user, address): (Name, Name)| schema::Lock { user: user.into(), address: address.into() };
             ApiEvent::LocksEnded { locks: locks.into_iter().map(lock).collect() }
         }
-        Event::AdminReset { request } => ApiEvent::AdminReset { request: hex(&request) },
+        Event::AdminReset { request } => ApiEvent::AdminReset { request: hex::encode(request) },
         Event::UserUnlocked { name } => ApiEvent::UserUnlocked { user: name.into() },
         Event::TicketCreated { ticket } => {
             ApiEvent::TicketCreated { node: ticket.node, expires: ticket.expires.into() }
@@ -148,7 +148,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::UserGroupDeleted { name } => ApiEvent::UserGroupDeleted { group: name.into() },
         Event::Job(event) => job::event(event),
         Event::LicenseRevoked { license, series } => ApiEvent::LicenseRevoked {
-            license: hex(&license),
+            license: hex::encode(license),
             series: series
                 .map(|(format, issue)| schema::Series { format: format_name(format).into(), issue: issue.into() }),
         },
@@ -183,7 +183,7 @@ const fn bytes(quota: Quota) -> Option<u64> {
 
 fn license(license: &License) -> schema::EventLicense {
     schema::EventLicense {
-        id: hex(&license.id),
+        id: hex::encode(license.id),
         format: format_name(license.format).into(),
         key: license.key.clone().map(Into::into),
         label: license.label.to_string(),
@@ -225,7 +225,7 @@ fn term(term: Term) -> EventTerm {
         Term::Features(features) => EventTerm::Features { features: name_list(&features) },
         Term::Cluster(cluster) => EventTerm::Cluster { cluster: cluster.into() },
         Term::Issue(issue) => EventTerm::Issue { series: issue.series.into(), number: issue.number },
-        Term::Program(terms) => EventTerm::Program { sites: terms.sites.iter().map(|site| hex(site)).collect() },
+        Term::Program(terms) => EventTerm::Program { sites: terms.sites.iter().map(hex::encode).collect() },
     }
 }
 

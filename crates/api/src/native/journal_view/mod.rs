@@ -15,7 +15,6 @@ mod source;
 use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::engine::origin::{Origin, RefusedRequest};
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::journal::about::subject_name;
 use quartermaster_presentation::refusal_messages;
@@ -57,7 +56,7 @@ pub fn record(stored: &StoredRecord, record: &Record, state: &State) -> JournalR
         },
         origin: record.details.as_ref().map(|details| origin(&details.origin)),
         asked: record.details.as_ref().and_then(|details| details.refused_request.as_ref()).map(refused_request),
-        digest: hex(&stored.digest),
+        digest: hex::encode(stored.digest),
         explanation: None,
         about: subject_name(record, state),
         display_name: None,

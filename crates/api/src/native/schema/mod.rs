@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 pub use usage::*;
 
 use crate::error::BadRequest;
+use crate::request::NOT_TEXT;
 
 /// Reads a JSON body.
 ///
@@ -30,10 +31,8 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
         let what = match error.classify() {
             serde_json::error::Category::Eof if body.is_empty() => "a JSON body is required".to_owned(),
             // A wrong encoding explains the failure better than serde's error does.
-            _ => match quartermaster_types::text::decode(body) {
-                Err(encoding_error) => encoding_error.to_string(),
-                Ok(_) => error.to_string(),
-            },
+            _ if quartermaster_types::text::decode(body).is_err() => NOT_TEXT.to_owned(),
+            _ => error.to_string(),
         };
         BadRequest::BadBody { what }
     })
@@ -82,7 +81,7 @@ mod tests {
     #[test]
     fn the_error_for_a_body_in_another_encoding_names_the_encoding() {
         let error = read::<GrantRequest>(b"{\"grant\": \"M\xfcller\"}").expect_err("not UTF-8");
-        assert!(matches!(error, BadRequest::BadBody { what } if what.contains("Windows-1252")));
+        assert!(matches!(error, BadRequest::BadBody { what } if what == "the body must be plain text in UTF-8"));
     }
 
     #[test]

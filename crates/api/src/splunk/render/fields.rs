@@ -1,10 +1,11 @@
 //! The content of each entry: the keys of Splunk 6.2, plus those that later clients read. A key that Splunk has renamed
 //! is written under both names, so that old and new clients work.
 
+use hex::FromHex as _;
 use quartermaster_core::domain::account::right::rights_of;
 use quartermaster_core::domain::license::warning::{self, FeatureStatus};
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, LicenseId, LicenseStatus};
-use quartermaster_core::domain::name::{Name, Set, from_hex, hex};
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{self, Pool, Quota};
 use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
@@ -62,7 +63,7 @@ fn builtin_name(license: &License) -> Option<String> {
 
 /// Returns a license's name: the hash of its signed bytes, or a built-in one's own.
 pub(in crate::splunk) fn license_name(license: &License) -> Name {
-    builtin_name(license).unwrap_or_else(|| hex(&license.id).to_ascii_uppercase()).into()
+    builtin_name(license).unwrap_or_else(|| hex::encode(license.id).to_ascii_uppercase()).into()
 }
 
 /// Returns the ID of the license with a name, in any case.
@@ -75,7 +76,7 @@ pub(in crate::splunk) fn license_id(name: &str) -> Option<LicenseId> {
             _ => {}
         }
     }
-    from_hex(name)
+    LicenseId::from_hex(name).ok()
 }
 
 /// Returns true if a license has a quota. Licenses of other products have none, and do not exist in this API.

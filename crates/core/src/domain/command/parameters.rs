@@ -11,7 +11,7 @@ use crate::domain::cluster::node::{NodeCommand, TicketCommand};
 use crate::domain::cluster::settings::ChangeSettings;
 use crate::domain::engine::origin::RefusedRequest;
 use crate::domain::job::JobCommand;
-use crate::domain::name::{hex, shortened};
+use crate::domain::name::shortened;
 use crate::domain::pool::Quota;
 use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
@@ -43,10 +43,10 @@ impl RefusedRequest {
             Command::InstallLicense { license, .. } => RefusedRequest::new(&license.label, &[]),
             Command::ReplaceLicense(replace) => RefusedRequest::new(&replace.license.label, &[]),
             Command::RemoveLicense { license } | Command::RevokeLicense { license, .. } => {
-                RefusedRequest::new(&hex(license), &[])
+                RefusedRequest::new(&hex::encode(license), &[])
             }
             Command::AcceptExpiry { licenses, .. } => {
-                let first = licenses.first().map(|license| hex(license)).unwrap_or_default();
+                let first = licenses.first().map(hex::encode).unwrap_or_default();
                 RefusedRequest::new(&first, &[(Word::LICENSES, Some(licenses.len() as u64))])
             }
             Command::Mark => RefusedRequest::default(),

@@ -17,7 +17,7 @@ use super::grants::{Grants, granted, stated};
 use super::validity::end_of;
 use super::{License, LicenseId};
 use crate::domain::event::Event;
-use crate::domain::name::{Name, check_range, hex};
+use crate::domain::name::{Name, check_range};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
@@ -62,7 +62,7 @@ pub(in crate::domain) fn decide(
     let mut events = Vec::new();
     for id in ids.iter().collect::<BTreeSet<_>>() {
         let Some(license) = state.licensing.licenses.get(id) else {
-            return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+            return Err(Refusal::NoSuchLicense { license: hex::encode(id).into() });
         };
         events.push(if undo {
             Event::AcceptanceWithdrawn { license: *id }

@@ -12,7 +12,7 @@ use super::{BuiltinGrant, Format, License, Term, replacement};
 use crate::codec::sha256::sha256;
 use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::event::Event;
-use crate::domain::name::{Name, hex};
+use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::Level;
 use crate::domain::state::State;
@@ -307,7 +307,7 @@ fn limits(kind: &str) -> Vec<Term> {
 /// every node gets the same one.
 fn granted(state: &State, grant: BuiltinGrant, kind: &str) -> License {
     let seed = sha256(&[state.cluster_id.as_bytes(), &grant.id(), &state.heads.seq.to_be_bytes()]);
-    let digits = hex(&seed[..16]);
+    let digits = hex::encode(&seed[..16]);
     let uid = [&digits[..8], &digits[8..12], &digits[12..16], &digits[16..20], &digits[20..32]].join("-");
     License {
         kind: kind.into(),

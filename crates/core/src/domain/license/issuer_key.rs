@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::sha256::sha256;
 use crate::domain::event::Event;
 use crate::domain::license;
-use crate::domain::name::{MAX_NAME_CHARS, Name, check_text, hex};
+use crate::domain::name::{MAX_NAME_CHARS, Name, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
@@ -48,7 +48,7 @@ pub fn key_id(algorithm: Algorithm, public: &[u8]) -> Name {
         Algorithm::Ed25519 => "ed25519",
         Algorithm::Rsa2048 => "rsa",
     };
-    format!("{prefix}:{}", hex(&sha256(&[public])[..8])).into()
+    format!("{prefix}:{}", hex::encode(&sha256(&[public])[..8])).into()
 }
 
 /// Trusts a key. If the key was distrusted earlier, its licenses become valid again.

@@ -43,7 +43,7 @@ use super::account::license::{self as account_license, AccountGrant};
 use super::event::Event;
 use super::job::limits::SeatLimits;
 use super::limits::Limits;
-use super::name::{MAX_NAME_CHARS, Name, Set, check_range, check_text, hex};
+use super::name::{MAX_NAME_CHARS, Name, Set, check_range, check_text};
 use super::refusal::Refusal;
 use super::state::State;
 use super::time::{Moment, NEVER};
@@ -455,7 +455,7 @@ pub(super) fn refresh_of_key(state: &mut State, key: &Name) {
 /// Removes a license, and the automatic pool of a stack that has no other license.
 pub(super) fn remove(state: &State, id: &LicenseId) -> Result<Vec<Event>, Refusal> {
     let Some(license) = state.licensing.licenses.get(id) else {
-        return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+        return Err(Refusal::NoSuchLicense { license: hex::encode(id).into() });
     };
     check_not_last(state, license)?;
     let events = removal(state, license);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{License, LicenseId, LicenseStatus, in_force};
 use crate::domain::event::Event;
 use crate::domain::evolve;
-use crate::domain::name::{check_range, hex};
+use crate::domain::name::check_range;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
@@ -89,7 +89,7 @@ fn find_all<'a>(state: &'a State, ids: &[LicenseId]) -> Result<Vec<&'a License>,
     let mut licenses: Vec<&License> = Vec::new();
     for id in ids.iter().collect::<BTreeSet<&LicenseId>>() {
         let Some(license) = state.licensing.licenses.get(id) else {
-            return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+            return Err(Refusal::NoSuchLicense { license: hex::encode(id).into() });
         };
         licenses.push(license);
     }

@@ -6,7 +6,7 @@
 
 use super::{Format, License, LicenseId, Term, in_force};
 use crate::domain::event::Event;
-use crate::domain::name::{Name, hex};
+use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
@@ -78,7 +78,7 @@ pub(in crate::domain) fn revoke(state: &State, id: &LicenseId, series: bool) -> 
     let in_series = installed.filter(|license| series && !license.issue.is_empty());
     let revoked_series = in_series.map(|license| (license.format, license.issue.clone()));
     if installed.is_some_and(|license| license.key.is_none()) || (series && revoked_series.is_none()) {
-        return Err(Refusal::NoSuchLicense { license: hex(id).into() });
+        return Err(Refusal::NoSuchLicense { license: hex::encode(id).into() });
     }
 
     if state.licensing.revoked.contains(id) && revoked_series.is_none() {

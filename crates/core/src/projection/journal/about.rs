@@ -4,11 +4,12 @@
 //! A record holds the outcome of one write: its events, a batch of usage reports, a refusal, or a reference to the
 //! earlier write that it repeats. Licenses and slaves are recorded by id, and are shown by their label.
 
+use hex::FromHex as _;
+
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::license::LicenseId;
-use crate::domain::name::{from_hex, hex};
 use crate::domain::objects::{Object, Relation};
 use crate::domain::state::State;
 use crate::projection::slave::label;
@@ -24,9 +25,9 @@ pub fn subject_name(record: &Record, state: &State) -> Option<String> {
         Outcome::Refused(_) => {
             // A refusal has no events, so the name comes from the request. It may be the id of a license or a slave.
             let object = &record.details.as_ref()?.refused_request.as_ref()?.object;
-            let name = match from_hex(object) {
-                Some(id) => license_name(state, &id),
-                None => label(state, object).to_owned(),
+            let name = match LicenseId::from_hex(object.as_str()) {
+                Ok(id) => license_name(state, &id),
+                Err(_) => label(state, object).to_owned(),
             };
             (!name.is_empty()).then_some(name)
         }
@@ -59,7 +60,7 @@ pub fn license_ids(record: &Record) -> Vec<LicenseId> {
 
 /// Returns a license's label if it is installed, or a prefix of its id otherwise.
 fn license_name(state: &State, id: &LicenseId) -> String {
-    state.licensing.licenses.get(id).map_or_else(|| hex(&id[..6]), |license| license.label.to_string())
+    state.licensing.licenses.get(id).map_or_else(|| hex::encode(&id[..6]), |license| license.label.to_string())
 }
 
 /// Returns the name of an event's main object. An event lists the objects that it concerns, and its main object, if it

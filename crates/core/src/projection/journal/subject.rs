@@ -4,11 +4,13 @@
 //! refer to objects by an id or a number instead. [`Subject::new`] therefore looks up everything that the name could
 //! stand for, and a record matches if it refers to any of that.
 
+use hex::FromHex as _;
+
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::license::LicenseId;
-use crate::domain::name::{Name, from_hex, hex};
+use crate::domain::name::Name;
 use crate::domain::objects::{Object, Relation};
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::pattern;
@@ -52,7 +54,7 @@ impl Subject {
             slave: slave.map_or_else(|| id.clone(), |slave| slave.id.clone()),
             session: name.parse().ok(),
             node,
-            licenses: labelled.map(|license| license.id).chain(from_hex(name)).collect(),
+            licenses: labelled.map(|license| license.id).chain(LicenseId::from_hex(name).ok()).collect(),
             pools: state.pools.histories.iter().filter(|(_, pool)| pool.name == name).map(|(uid, _)| *uid).collect(),
         }
     }
@@ -60,7 +62,7 @@ impl Subject {
     /// Returns true if this text refers to the subject.
     #[must_use]
     pub fn is(&self, text: &str) -> bool {
-        self.name == text || self.slave == text || from_hex(text).is_some_and(|id| self.licenses.contains(&id))
+        self.name == text || self.slave == text || LicenseId::from_hex(text).is_ok_and(|id| self.licenses.contains(&id))
     }
 
     /// Returns true if a record's events or its refused request refer to the subject. A user also matches the records
@@ -126,7 +128,8 @@ impl Subject {
             Object::Node(id) => self.node == Some(id),
             Object::Policy(policy) => self.is(policy.name()),
             Object::License(id) => {
-                self.licenses.contains(id) || (self.name.len() >= MIN_ID_DIGITS && hex(id).starts_with(&*self.name))
+                self.licenses.contains(id)
+                    || (self.name.len() >= MIN_ID_DIGITS && hex::encode(id).starts_with(&*self.name))
             }
             Object::PoolUid(uid) => self.pools.contains(&uid),
             Object::PoolMembers(members) => {

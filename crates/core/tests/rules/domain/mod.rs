@@ -1,7 +1,6 @@
 //! Tests of the data structures that the rules are built on.
 
 mod holds;
-mod name;
 mod sequence;
 mod slave_cache;
 mod slave_patterns;

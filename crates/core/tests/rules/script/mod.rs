@@ -17,7 +17,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::license::in_force::{ReplaceLicense, StartGrant};
 use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
-use quartermaster_core::domain::name::{Name, Set, hex};
+use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
@@ -396,7 +396,7 @@ impl Script {
             }
             "seats" => out = seats::show(state),
             "seat_days" => out = seats::days(state),
-            "digest" => writeln!(out, "{}", hex(&state.journal_digest()))?,
+            "digest" => writeln!(out, "{}", hex::encode(state.journal_digest()))?,
             other => out = jobs::show(state, other)?.ok_or_else(|| format!("cannot show {other}"))?,
         }
         Ok(out)

@@ -23,8 +23,7 @@ fn keys_that_openssl_made_are_read() {
     let ed25519 = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END PUBLIC KEY-----\n";
     let key = PublicKey::parse(ed25519).expect("RFC 8032's first key");
     let signature = "e5564300c360ac729086e2cc806e828a84877f1eb8e5d974d873e065224901555fb8821590a33bacc61e39701cf9b46bd25bf5f0595bbe24655141438e7a100b";
-    let signature: Vec<u8> =
-        (0..64).map(|i| u8::from_str_radix(&signature[2 * i..2 * i + 2], 16).expect("hex")).collect();
+    let signature = hex::decode(signature).expect("hex");
     assert!(key.verifies(b"", &signature));
     assert_eq!(PublicKey::parse("11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo="), Ok(key));
 }

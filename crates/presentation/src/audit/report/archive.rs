@@ -10,7 +10,6 @@ use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Seek, SeekFrom};
 
 use quartermaster_core::codec::archive::{END, Entry, Reader, padding};
 use quartermaster_core::codec::sha256::{Hash, HashingReader, sha256};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_system::identity::Signer;
 use tar::{EntryType, Header};
@@ -86,7 +85,7 @@ pub(super) fn write(
 }
 
 fn checksum_line(name: &str, hash: &Hash) -> String {
-    format!("{}  {name}", hex(hash))
+    format!("{}  {name}", hex::encode(hash))
 }
 
 fn header(name: &str, bytes: u64, created: Moment) -> io::Result<Header> {

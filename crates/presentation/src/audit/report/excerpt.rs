@@ -12,10 +12,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use hex::FromHex as _;
 use quartermaster_core::codec::blake3::blake3;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
-use quartermaster_core::domain::name::{from_hex, hex};
 
 use super::archive::File;
 use super::lines::{Draft, Kind};
@@ -98,7 +98,7 @@ pub(super) fn line_of(stored: &StoredRecord, is_shown: bool) -> String {
 }
 
 fn line(word: &str, seq: u64, hash: &Hash) -> String {
-    format!("{word} {seq} {}\n", hex(hash))
+    format!("{word} {seq} {}\n", hex::encode(hash))
 }
 
 /// Recomputes the chain of an excerpt and returns its last sequence number and head. `visit` is called for every line
@@ -116,7 +116,7 @@ pub(super) fn read(
         let (keyword, rest) = line.split_once(' ').ok_or_else(broken)?;
         let (seq, value) = rest.split_once(' ').ok_or_else(broken)?;
         let seq: u64 = seq.parse().map_err(|_no_number| broken())?;
-        let hash = || from_hex::<32>(value).ok_or_else(broken);
+        let hash = || Hash::from_hex(value).map_err(|_not_hex| broken());
 
         // Only `start` has no previous line, and only `end` has no next one.
         let (head, record) = match (keyword, previous, lines.peek()) {

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::license::{License, LicenseId, LicenseStatus, Term};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
 
@@ -124,7 +123,7 @@ impl Licenses {
                 granted.push(Default::default());
             }
 
-            let names = [hex(&license.id), license.label.to_string(), license.owner.to_string()];
+            let names = [hex::encode(license.id), license.label.to_string(), license.owner.to_string()];
             let ends = until.map_or(license.expires, |end| end.at);
             let rest = [
                 from.to_string(),

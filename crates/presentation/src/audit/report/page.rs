@@ -2,7 +2,6 @@
 
 use askama::Template;
 use quartermaster_core::domain::event::DayUse;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_types::quantity::{exact, human};
@@ -74,7 +73,7 @@ pub(super) fn render(
 
     let name = &state.cluster_name;
     let zone = &state.settings.zone;
-    let digest = hex(&position.digest);
+    let digest = hex::encode(position.digest);
     Page { name, zone, scope, position, digest, notes, charts, sections }.render()
 }
 

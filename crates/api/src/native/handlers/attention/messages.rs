@@ -9,7 +9,7 @@ use quartermaster_core::domain::accounting::withdrawal::{self, Meter};
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::warning::{self, PoolWarnings};
-use quartermaster_core::domain::name::{Map, Name, hex};
+use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -107,7 +107,7 @@ fn warnings_by_pool(state: &State) -> BTreeMap<&Name, PoolWarnings> {
 
 fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> PoolWarnings) -> AttentionItem {
     let pool = option("--pool", &message.pool);
-    let license_id = message.license.map(|license_id| hex(&license_id)).unwrap_or_default();
+    let license_id = message.license.map(|license_id| hex::encode(license_id)).unwrap_or_default();
     let top_consumers = format!("usage history --top {pool}");
 
     let violation_step;
@@ -185,7 +185,7 @@ fn limit_advice(state: &State, message: &MessageView) -> (&'static str, String) 
     match lapsed_account_license(state).filter(|_| message.is_about_accounts) {
         Some(lapsed) => (
             "install a renewal, or end the limit by removing each expired license for accounts",
-            format!("license remove {}", short_id(&hex(&lapsed.id))),
+            format!("license remove {}", short_id(&hex::encode(lapsed.id))),
         ),
         None => ("reduce usage, or install a larger license", "license list".to_owned()),
     }

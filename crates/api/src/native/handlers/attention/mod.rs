@@ -15,7 +15,6 @@ mod unused_quota;
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::license::{Format, LicenseStatus};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
@@ -136,11 +135,11 @@ fn no_license(state: &State) -> Option<AttentionItem> {
 fn untrusted_licenses(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let mut untrusted: Vec<_> = state.licensing.licenses.values().collect();
     untrusted.retain(|license| {
-        license.status(state, state.now) == LicenseStatus::Untrusted && scope.includes(&hex(&license.id))
+        license.status(state, state.now) == LicenseStatus::Untrusted && scope.includes(&hex::encode(license.id))
     });
 
     shortlist::of_one_kind(&untrusted, scope.per_kind, |license| {
-        let id = hex(&license.id);
+        let id = hex::encode(license.id);
         let text = format!("license {} grants nothing, because its key is no longer trusted", name_and_id(license));
         let step = "replace it with a license that is signed with a trusted key, or remove it";
         let warning = item(Severity::Warn, Topic::License, kinds::LICENSE_UNTRUSTED, text);

@@ -9,14 +9,16 @@ pub(crate) mod settings;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hex::FromHex as _;
 use hyper::http::uri::Authority;
 use hyper::{StatusCode, Uri};
+use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
 use quartermaster_core::domain::cluster::restore::Ancestor;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::words::Word;
@@ -188,7 +190,7 @@ pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
     schema::Cluster {
         cluster_id: state.cluster_id.to_string(),
         name: state.cluster_name.to_string(),
-        site: cx.site().map(|site| hex(&site)),
+        site: cx.site().map(|site| hex::encode(site)),
         node: status.node,
         leader: status.leader,
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
@@ -196,7 +198,7 @@ pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
         term: status.term,
         members: status.members.iter().map(|member| self::member(member, &status, state)).collect(),
         applied_seq: state.heads.seq,
-        digest: hex(&state.journal_digest()),
+        digest: hex::encode(state.journal_digest()),
         time: state.now.into(),
         clocks_ahead_ms: status.clocks_ahead_ms,
         must_set_time: status.must_set_time,
@@ -260,8 +262,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         holds_upgrade: report.holds_upgrade,
         certificates_end: (report.certificates.end > 0)
             .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
-        certificates_site: report.certificates.site.map(|site| hex(&site)),
-        trusted_sites: report.certificates.trusted_sites.iter().map(|site| hex(site)).collect(),
+        certificates_site: report.certificates.site.map(|site| hex::encode(site)),
+        trusted_sites: report.certificates.trusted_sites.iter().map(hex::encode).collect(),
         certificates_error: report.certificates.error.clone(),
         clock_ahead_ms: member.clock_ahead_ms,
         behind_records: member.behind_records,
@@ -307,8 +309,8 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
 
 pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewTicket>().await?;
-    let hash = from_hex(&request.secret_hash)
-        .ok_or_else(|| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
+    let hash = Hash::from_hex(&request.secret_hash)
+        .map_err(|_not_hex| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
     let ttl_ms = request.ttl_ms.unwrap_or(DEFAULT_TICKET_TTL_MS);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
     let reply = call.submit(command, &body).await?;

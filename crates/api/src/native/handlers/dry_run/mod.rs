@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::changes::{self, Change};
@@ -106,7 +105,7 @@ fn to_schema(change: Change<'_>, from: Option<Moment>, states: [&State; 2]) -> s
         kind,
         name: name.to_owned(),
         display_name,
-        license: license.map(|id| hex(id)),
+        license: license.map(hex::encode),
         field,
         before,
         after,

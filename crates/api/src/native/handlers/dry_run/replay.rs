@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use hex::FromHex as _;
 use quartermaster_core::domain::account::license;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::adjustment;
@@ -15,8 +16,8 @@ use quartermaster_core::domain::cluster::settings::MAX_RETENTION_DAYS;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::event::{DayUse, Event};
 use quartermaster_core::domain::evolve;
+use quartermaster_core::domain::license::LicenseId;
 use quartermaster_core::domain::license::outlook;
-use quartermaster_core::domain::name::from_hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::what_if::seats::{MAX_LISTED_REFUSALS, ReducedType, SeatReplay};
@@ -69,7 +70,7 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
     let Preview { before, after: View { state: mut after, .. }, starts, .. } =
         call.head.preview.get().map_or_else(unchanged, |preview| Preview::clone(preview));
     if let Some(id) = call.head.param(INSTEAD_OF) {
-        let license = from_hex(id).filter(|id| before.state.licensing.licenses.contains_key(id));
+        let license = LicenseId::from_hex(id).ok().filter(|id| before.state.licensing.licenses.contains_key(id));
         let license = license.ok_or_else(|| missing("license", id))?;
         if after.licensing.licenses.contains_key(&license) {
             evolve(Arc::make_mut(&mut after), &Event::LicenseRemoved { license });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream;
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_presentation::audit::report::{MAX_REPORT_DAYS, Part, Report, Scope};
 use quartermaster_presentation::audit::{Chain, Position};
 use quartermaster_presentation::refusal_messages;
@@ -33,8 +33,8 @@ pub(in crate::native) fn checkpoint(call: &Call) -> Result {
         cluster_id: position.cluster.to_string(),
         seq: position.seq,
         time: position.time.into(),
-        digest: hex(&position.digest),
-        audit: hex(&position.audit),
+        digest: hex::encode(position.digest),
+        audit: hex::encode(position.audit),
     }))
 }
 
@@ -47,8 +47,13 @@ pub(in crate::native) async fn chain(call: &mut Call) -> Result {
     call.view = None;
     let _guard = call.cx.audit_scan_lock.lock().await;
     let chain = call.cx.replica.fold_audit(seq, Chain::default(), |chain, stored| chain.add(stored).map(drop)).await?;
-    let digest = call.cx.replica.digest_at(seq).await?.map(|digest| hex(&digest));
-    Ok(Response::ok(&schema::JournalChain { cluster_id: cluster.to_string(), seq, audit: hex(&chain.head), digest }))
+    let digest = call.cx.replica.digest_at(seq).await?.map(|digest| hex::encode(digest));
+    Ok(Response::ok(&schema::JournalChain {
+        cluster_id: cluster.to_string(),
+        seq,
+        audit: hex::encode(chain.head),
+        digest,
+    }))
 }
 
 pub(in crate::native) async fn true_up(call: &mut Call) -> Result {

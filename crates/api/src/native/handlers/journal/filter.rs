@@ -12,7 +12,6 @@ use quartermaster_core::domain::command::{Class, CommandKind};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::journal::about::{license_ids, subject_name};
@@ -106,7 +105,7 @@ impl Filter {
                 || (record.kind == CommandKind::SignIn && word.is_in("sign-in"))
                 || word.is_in(&subject)
                 || names().any(|name| word.is_in(&name))
-                || license_ids(record).iter().any(|id| word.is_in(&hex(&id[..6])))
+                || license_ids(record).iter().any(|id| word.is_in(&hex::encode(&id[..6])))
         };
 
         self.matches_header(record)

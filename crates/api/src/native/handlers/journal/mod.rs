@@ -18,7 +18,6 @@ use filter::Filter;
 use licenses::LicenseSearch;
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_replica::{Consistency, Page, PageBack, Replica, Unavailable};
@@ -303,7 +302,9 @@ pub(in crate::native) async fn digest(call: &Call) -> Result {
     let digest =
         if seq == state.heads.seq { Some(state.journal_digest()) } else { call.cx.replica.digest_at(seq).await? };
     match digest {
-        Some(digest) if !as_of::is_later(call, seq) => Ok(Response::ok(&schema::Digest { seq, digest: hex(&digest) })),
+        Some(digest) if !as_of::is_later(call, seq) => {
+            Ok(Response::ok(&schema::Digest { seq, digest: hex::encode(digest) }))
+        }
         _ => Err(missing("journal position", &seq.to_string())),
     }
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::license::grants::{granted, stated};
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_core::projection::license::changes::only_in;
@@ -94,7 +93,7 @@ fn sums<'a>(state: &State, licenses: impl Iterator<Item = &'a License>) -> BTree
 
 /// Returns the advice to accept a license's expiry, in the words of `status`.
 pub(super) fn offer(license: &License) -> String {
-    format!("if the drop is intended, run `{ACCEPT_EXPIRY} {}`", short_id(&hex(&license.id)))
+    format!("if the drop is intended, run `{ACCEPT_EXPIRY} {}`", short_id(&hex::encode(license.id)))
 }
 
 fn amounts(license: &License) -> String {

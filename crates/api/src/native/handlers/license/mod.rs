@@ -7,13 +7,13 @@ pub(in crate::native) mod warnings;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
+use hex::FromHex as _;
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::license::in_force::is_fallback;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId};
-use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -35,6 +35,7 @@ use super::{Call, Result, bad_body, done, missing};
 use crate::error::ApiError;
 use crate::native::schema;
 use crate::native::views::license::{algorithm, standing};
+use crate::request::NOT_TEXT;
 use crate::response::Response;
 use crate::submit::Preview;
 
@@ -138,15 +139,15 @@ fn parse_key(text: &str) -> Result<PublicKey> {
 }
 
 fn id_in_path(call: &Call) -> Result<LicenseId> {
-    from_hex(call.path_param(0)).ok_or_else(|| missing("license", call.path_param(0)))
+    LicenseId::from_hex(call.path_param(0)).map_err(|_not_hex| missing("license", call.path_param(0)))
 }
 
 fn parse_ids<'a>(ids: impl Iterator<Item = &'a str>) -> Result<Vec<LicenseId>> {
-    ids.map(|id| from_hex(id).ok_or_else(|| missing("license", id))).collect()
+    ids.map(|id| LicenseId::from_hex(id).map_err(|_not_hex| missing("license", id))).collect()
 }
 
 fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
-    let stored = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
+    let stored = LicenseId::from_hex(id).ok().and_then(|id| state.licensing.licenses.get(&id));
     stored.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
 }
 
@@ -180,10 +181,10 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
 
     list::response(call, total, move |view, after, limit| {
         let coverage = OnceCell::new();
-        let after = after.and_then(from_hex);
+        let after = after.and_then(|text| LicenseId::from_hex(text).ok());
         let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let rows = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, stored)| {
-            let id = hex(id);
+            let id = hex::encode(id);
             let state = standing(stored.status(&view.state, view.state.now));
             let in_stack = stack.as_deref().is_none_or(|stack| stored.meters().any(|meter| *meter.stack == *stack));
             let matches_search = [&*stored.label, &display_name(stored), &stored.owner, &stored.kind, &id]
@@ -208,7 +209,7 @@ pub(in crate::native) fn list_use(call: &Call) -> Result {
 
     let mut items = Vec::new();
     for row in licensed_use::all(state) {
-        let licenses: Vec<String> = grantors.of(row.allowance).iter().map(|license| hex(&license.id)).collect();
+        let licenses: Vec<String> = grantors.of(row.allowance).iter().map(|license| hex::encode(license.id)).collect();
         if wanted.is_some() && !licenses.iter().any(is_wanted) {
             continue;
         }
@@ -244,7 +245,7 @@ fn next_expiries(state: &State) -> BTreeMap<Allowance<'_>, Moment> {
 /// Installs a license. A preview also succeeds for a license that is already installed.
 pub(in crate::native) async fn install(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    let text = &text::decode(&body).map_err(not_text)?;
+    let text = &text::decode_padded(&body).map_err(|_not_text| bad_body(NOT_TEXT))?;
     if call.head.dry_run {
         return preview_install(call, text).await;
     }
@@ -275,16 +276,12 @@ async fn preview_install(call: &mut Call, text: &str) -> Result {
 pub(in crate::native) async fn replace(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
 
-    let text = &text::decode(&body).map_err(not_text)?;
+    let text = &text::decode_padded(&body).map_err(|_not_text| bad_body(NOT_TEXT))?;
     let replaced = parse_ids(call.path_param(0).split(','))?;
 
     let command = move |license: Box<License>| Command::InstallLicense { license, replaced: Some(replaced) };
     let (reply, id) = call.submit_license("native", text, &body, command).await?;
     installed_license(call, &reply, &id)
-}
-
-fn not_text(error: impl std::fmt::Display) -> ApiError {
-    bad_body(format!("a license must be text, but the body is {error}"))
 }
 
 /// Returns the licenses that the request's installation removes, except the free one that nobody has asked for.
@@ -294,14 +291,14 @@ fn replaced(call: &Call) -> Vec<schema::ReplacedLicense> {
     let described = removed.map(|old| {
         let is_signed_again = preview.after.state.licensing.licenses.contains_key(&old.id);
         let prefix = if is_signed_again { "the distrusted copy of " } else { "" };
-        schema::ReplacedLicense { id: hex(&old.id), text: format!("{prefix}{}", name_and_id(old)) }
+        schema::ReplacedLicense { id: hex::encode(old.id), text: format!("{prefix}{}", name_and_id(old)) }
     });
     described.collect()
 }
 
 fn installed_license(call: &Call, reply: &Reply, id: &LicenseId) -> Result {
     let state = &reply.view.state;
-    let stored = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
+    let stored = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex::encode(id)))?;
     Ok(Response::json(StatusCode::CREATED, &schema::License { replaced: replaced(call), ..license(stored, state) }))
 }
 
@@ -349,6 +346,6 @@ fn stack(view: StackView<'_>) -> schema::Stack {
         features: name_list(&stack.features),
         sourcetypes: stack.sourcetypes.as_ref().map(name_list),
         pools: view.pools().map(|pool| pool.name.to_string()).collect(),
-        licenses: view.licenses().map(|license| hex(&license.id)).collect(),
+        licenses: view.licenses().map(|license| hex::encode(license.id)).collect(),
     }
 }

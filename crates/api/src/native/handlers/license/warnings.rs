@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::sync::Arc;
 
+use hex::FromHex as _;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::{LicenseId, outlook};
-use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
@@ -48,7 +48,12 @@ pub(in crate::native) fn add(call: &Call, response: Response) -> Response {
         return response;
     }
 
-    let named: Vec<LicenseId> = call.path_params.iter().flat_map(|ids| ids.split(',')).filter_map(from_hex).collect();
+    let named: Vec<LicenseId> = call
+        .path_params
+        .iter()
+        .flat_map(|ids| ids.split(','))
+        .filter_map(|text| LicenseId::from_hex(text).ok())
+        .collect();
     warnings(call, preview, &named, 1).iter().fold(response, |response, text| response.with_warning(text))
 }
 
@@ -94,14 +99,18 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         }
     }
 
-    let added = only_in(&after.state, &before.state).map(|license| hex(&license.id)).collect();
+    let added = only_in(&after.state, &before.state).map(|license| hex::encode(license.id)).collect();
     let starts = outlook::later_start(&before.state, &after.state);
     // A dry run derives its changes and its replay from the stored preview.
     let preview = call.head.preview.get_or_init(|| Box::new(Preview { before, after, starts, changes_licenses: true }));
     let warnings = warnings(call, preview, &named, licenses.len());
 
     let state = &preview.after.state;
-    let renewed = call.head.param("renews").and_then(from_hex).and_then(|id| state.licensing.licenses.get(&id));
+    let renewed = call
+        .head
+        .param("renews")
+        .and_then(|text| LicenseId::from_hex(text).ok())
+        .and_then(|id| state.licensing.licenses.get(&id));
     let renewed = renewed.filter(|license| license.expires != NEVER && call.caller().may(Right::View));
     let renewed = renewed.and_then(|license| with_recent_use(state, &[license]).pop());
     Ok(Response::ok(&schema::LicenseWarnings { added, warnings, refused, renewed }))

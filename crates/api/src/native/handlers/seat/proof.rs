@@ -7,7 +7,6 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::seat::cover::{self, Basis};
 use quartermaster_core::domain::seat::{self, Session};
 use quartermaster_core::domain::state::State;
@@ -70,7 +69,7 @@ fn statement(state: &State, session: &Session, nonce: &str, basis: &Basis<'_>) -
         count: basis.count,
         held: basis.held.seats,
         held_workers: basis.held.workers,
-        licenses: basis.licenses.iter().map(|license| hex(&license.id)).collect(),
+        licenses: basis.licenses.iter().map(|license| hex::encode(license.id)).collect(),
         until_ms: basis.until.map(|until| until.0),
     }
 }

@@ -10,7 +10,7 @@ pub(in crate::native) mod notice;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::EditSlave;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
@@ -167,6 +167,6 @@ fn message(view: &MessageView, is_plain: bool) -> schema::Message {
         pool: non_empty(&view.pool),
         slave: non_empty(&view.slave),
         stack: non_empty(&view.stack),
-        license: view.license.as_ref().map(|id| hex(id)),
+        license: view.license.as_ref().map(hex::encode),
     }
 }

@@ -1,6 +1,5 @@
 //! `GET /forecast`: describes in plain language when quotas, seats and licenses will run out.
 
-use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::status::forecast::{Basis, Item, Quota, Trend, forecast};
@@ -62,7 +61,7 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
         }
     };
 
-    let license = if let Basis::License(license) = basis { Some(hex(&license.id)) } else { None };
+    let license = if let Basis::License(license) = basis { Some(hex::encode(license.id)) } else { None };
     schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
 }
 

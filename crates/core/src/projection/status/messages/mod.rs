@@ -12,6 +12,7 @@ mod ranking;
 use std::cell::LazyCell;
 use std::cmp::Reverse;
 
+use hex::FromHex as _;
 use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
@@ -22,7 +23,7 @@ use crate::domain::gate::enforcement::{self, GateState};
 use crate::domain::license::allowance::Allowance;
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{License, LicenseId, warning};
-use crate::domain::name::{Name, SlaveId, from_hex, hex};
+use crate::domain::name::{Name, SlaveId};
 use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
@@ -144,7 +145,7 @@ pub fn messages_after<'a>(
     after: Option<&str>,
 ) -> impl Iterator<Item = MessageView> + use<'a> {
     let mut causes = causes(state, categories);
-    if let Some(after) = after.map(from_hex) {
+    if let Some(after) = after.map(|text| <[u8; 16]>::from_hex(text).ok()) {
         // Messages have no index, so those of earlier pages are skipped one by one. `find` consumes the causes up to
         // and including `after`, or all of them if that id is invalid or unknown.
         causes.find(|cause| after.is_some_and(|after| cause.id(state) == after));
@@ -155,7 +156,7 @@ pub fn messages_after<'a>(
 /// Returns the message with this id.
 #[must_use]
 pub fn message(state: &State, id: &str) -> Option<MessageView> {
-    let id = from_hex(id)?;
+    let id = <[u8; 16]>::from_hex(id).ok()?;
     causes(state, &Category::ALL).find(|cause| cause.id(state) == id).map(|cause| cause.view(state))
 }
 
@@ -312,7 +313,7 @@ impl<'a> Cause<'a> {
             }
         };
 
-        let id = hex(&self.id(state));
+        let id = hex::encode(self.id(state));
         let [pool, slave, stack] = self.names().map(Name::from);
         let plain = self.plain(state, &description).unwrap_or_else(|| description.clone());
         let license = self.license();

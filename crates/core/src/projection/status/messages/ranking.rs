@@ -10,7 +10,6 @@ use quartermaster_types::duration::DAY_MS;
 
 use super::{Category, Cause, MessageView, causes};
 use crate::domain::license::warning::is_near_violation;
-use crate::domain::name::hex;
 use crate::domain::state::State;
 use crate::projection::license::expiry::ends_in_lockout;
 use crate::projection::select::fullness;
@@ -46,7 +45,7 @@ pub fn by_category(
     is_wanted: &dyn Fn(&str) -> bool,
 ) -> Vec<Shortlist> {
     let wanted = causes(state, categories).filter(|cause| match cause.license() {
-        Some(id) => is_wanted(&hex(&id)),
+        Some(id) => is_wanted(&hex::encode(id)),
         None => is_wanted(cause.names().into_iter().find(|name| !name.is_empty()).unwrap_or_default()),
     });
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::allowance::Allowance;
-use quartermaster_core::domain::name::{Name, hex};
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -122,7 +122,7 @@ fn describe(past: &PastDemand<'_>, licenses: &[&License]) -> Vec<ExpiringLicense
         };
         let losses: Vec<_> = coverage.losses(license).into_iter().map(with_verdict).collect();
         ExpiringLicense {
-            id: hex(&license.id),
+            id: hex::encode(license.id),
             label: license.label.to_string(),
             display_name: Some(display_name(license)).filter(|name| license.label != *name),
             sources: Vec::new(),
