@@ -32,7 +32,7 @@ pub struct AnsweringCluster {
 }
 
 impl AnsweringCluster {
-    /// Returns `None` for an older node, which does not send these headers.
+    /// Returns `None` if the response does not name a cluster.
     pub(crate) fn read(headers: &HeaderMap) -> Option<AnsweringCluster> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).map(str::trim);
         let position = |name: &str| text(name).and_then(|position| position.parse().ok());

@@ -117,7 +117,7 @@ impl IdToken {
 
 impl Client {
     /// The same client, which authenticates with an ID token instead of its credential. It exchanges the token for a
-    /// login with its first request, and again whenever the login has ended. Requires version 0.4.
+    /// login with its first request, and again whenever the login has ended.
     ///
     /// ```no_run
     /// # use quartermaster_client::{Client, ClientConfig, ClientError, IdToken};

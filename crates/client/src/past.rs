@@ -1,5 +1,5 @@
-//! Point-in-time queries, which read an earlier state. Version 0.1 ignores `at` and returns the current state, so a
-//! response is only accepted if its headers identify the journal record that it corresponds to.
+//! Point-in-time queries, which read an earlier state. A response is only accepted if its headers identify the journal
+//! record that it corresponds to.
 
 use std::sync::Arc;
 

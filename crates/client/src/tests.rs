@@ -301,7 +301,6 @@ async fn refusals_are_parsed_with_their_numbers() {
 fn typed_writes_omit_unset_fields_and_send_null_to_remove_a_limit() {
     use types::{NewToken, NewUser, SeatRulesChanges, UserChanges};
     let body = |request: Request| String::from_utf8(request.body.expect("a body").1.into()).expect("UTF-8");
-    // Version 0.1 rejects `source` and `restricted`, even if they are null or false.
     let user = NewUser::new("ann", "correct horse");
     assert_eq!(body(Request::create_user(&user)), r#"{"name":"ann","password":"correct horse"}"#);
     assert!(!format!("{user:?} {:?}", Request::create_user(&user)).contains("horse"));

@@ -140,7 +140,7 @@ pub struct Delivery {
     pub repeated: bool,
     /// The URLs of the cluster's members; empty if the node does not send them.
     pub nodes: Vec<String>,
-    /// The cluster that responded; `None` for an older node.
+    /// The cluster that responded; `None` if the response does not name it.
     pub cluster: Option<AnsweringCluster>,
 }
 
@@ -161,8 +161,7 @@ impl Client {
     /// Like [`Client::report`], but a report for a final day is added to that day's statement instead of being refused.
     ///
     /// # Errors
-    /// See [`ClientError`]. Nodes older than 0.6 respond with status 404, and newer ones with 409 until the upgrade is
-    /// finalized.
+    /// See [`ClientError`].
     pub async fn report_late(&self, reports: &[BacklogReport]) -> Result<Acknowledged, ClientError> {
         read(&self.send(Request::report_late(reports)).await?, reports.len())
     }

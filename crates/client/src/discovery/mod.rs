@@ -80,8 +80,7 @@ impl Discovery {
 }
 
 impl Client {
-    /// The same client, which learns the cluster's members and turns to them when the configured nodes fail. Nodes older
-    /// than 0.7 only name the members in response to usage reports.
+    /// The same client, which learns the cluster's members and turns to them when the configured nodes fail.
     ///
     /// * Members are only used once a node has announced a configured address. A client behind a load balancer or a
     ///   tunnel therefore stays there.

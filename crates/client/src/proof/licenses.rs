@@ -176,7 +176,7 @@ fn coverage_end_ms(listed: &[Claims], renewals: &[Claims]) -> u64 {
 }
 
 /// Returns the first license expiry after which the remaining licenses lack the seat's workers or one of its features,
-/// or `u64::MAX` if there is none. The client checks this itself, because nodes of version 0.3 do not.
+/// or `u64::MAX` if there is none. The client checks this itself, because only the licenses are signed by the vendor.
 fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BTreeSet<String>) -> u64 {
     let has_shortage_at = |at: &u64| {
         let valid = || licenses.iter().filter(|claims| (claims.starts.millis()..claims.ends_ms()).contains(at));

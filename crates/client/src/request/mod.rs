@@ -153,16 +153,14 @@ impl Request {
     }
 
     /// Makes the write conditional on the object still having this `etag`; otherwise it is refused with
-    /// `changed_meanwhile`. `None` removes the condition. Objects have no etag until the cluster has been upgraded to
-    /// 0.3.
+    /// `changed_meanwhile`. `None` removes the condition.
     #[must_use]
     pub fn if_match(mut self, etag: Option<&str>) -> Request {
         self.condition = etag.map(|etag| (IF_MATCH, etag.to_owned()));
         self
     }
 
-    /// Lets a PUT create its object but not replace it; otherwise it is refused with `name_taken`. Requires version
-    /// 0.3.
+    /// Lets a PUT create its object but not replace it; otherwise it is refused with `name_taken`.
     #[must_use]
     pub fn if_absent(mut self) -> Request {
         self.condition = Some((IF_NONE_MATCH, "*".to_owned()));

@@ -185,13 +185,12 @@ reads! {
         Request::get(["licenses", id, "text"]).accept("text/plain")
     }
 
-    /// Returns the use and the limit of everything that is licensed, on a single page. Requires version 0.8.
+    /// Returns the use and the limit of everything that is licensed, on a single page.
     fn license_use() -> Page<LicensedUse> {
         Request::get(["license-use"])
     }
 
-    /// Returns the warnings about installing several licenses, without installing them. Nodes older than 0.9 respond
-    /// with status 404.
+    /// Returns the warnings about installing several licenses, without installing them.
     fn license_warnings(query: &LicenseWarningsQuery) -> LicenseWarnings {
         Request::post(["license-warnings"]).json(query).read_only()
     }
@@ -292,8 +291,8 @@ reads! {
     /// `report_usage` right.
     ///
     /// # Errors
-    /// See [`ClientError`]. Nodes older than 0.4 respond with status 404. A request with more than
-    /// [`MAX_HEADROOM_SLAVES`](crate::types::MAX_HEADROOM_SLAVES) slaves or with an invalid name is rejected.
+    /// See [`ClientError`]. A request with more than [`MAX_HEADROOM_SLAVES`](crate::types::MAX_HEADROOM_SLAVES) slaves
+    /// or with an invalid name is rejected.
     fn headroom(slaves: &[String]) -> Headroom {
         Request::post(["headroom"]).json(&HeadroomQuery::new(slaves)).read_only()
     }

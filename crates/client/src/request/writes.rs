@@ -96,12 +96,12 @@ writes! {
         Request::put(["users", user, "trust"]).json(rules)
     }
 
-    /// Lets a person sign in to an existing account through a provider. Requires version 0.5.
+    /// Lets a person sign in to an existing account through a provider.
     fn attach_identity(user: &str, identity: &NewIdentity) -> User {
         Request::put(["users", user, "identity"]).json(identity)
     }
 
-    /// Moves the accounts that sign in through one OpenID Connect issuer to another provider. Requires version 0.5.
+    /// Moves the accounts that sign in through one OpenID Connect issuer to another provider.
     fn move_people(request: &PeopleMove) -> MovedPeople {
         Request::post(["oidc", "move"]).json(request)
     }

@@ -106,8 +106,8 @@ pub struct User {
     /// none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lock_outs: Vec<LockOut>,
-    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
-    /// the cluster has been upgraded to 0.3.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
+    /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
@@ -184,8 +184,8 @@ pub struct UserGroup {
     /// In the response to a change of links, the people who left the group because of it; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left: Vec<String>,
-    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
-    /// the cluster has been upgraded to 0.3.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
+    /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
@@ -201,8 +201,8 @@ pub struct Role {
     pub rights: Vec<String>,
     /// True if the role is built in and cannot be changed.
     pub builtin: bool,
-    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
-    /// the cluster has been upgraded to 0.3.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
+    /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
@@ -239,8 +239,8 @@ pub struct Token {
     /// True for a restricted API token or a job's login, which cannot create tokens, users or tickets, or set passwords.
     #[serde(default)]
     pub restricted: bool,
-    /// The time of the token's last use, accurate to an hour; null if no use was recorded. Uses are recorded once the
-    /// cluster has been upgraded to 0.4.
+    /// The time of the token's last use, accurate to an hour; null if no use was recorded. Uses before the upgrade to
+    /// 0.4 were not recorded.
     pub last_used: Option<Timestamp>,
 }
 

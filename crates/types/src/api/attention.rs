@@ -38,25 +38,23 @@ pub struct AttentionItem {
     /// The affected object: the name of a pool, stack, seat type, source or node, the id of a license or token, or the
     /// GUID of a slave. Null if the problem does not concern a single object.
     pub name: Option<String>,
-    /// The action that a user interface should offer. Absent if the node is older than 0.6.
+    /// The action that a user interface should offer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remedy: Option<Remedy>,
     /// The name or id of the object that `remedy` applies to, which can differ from `name`. Absent if it needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
-    /// The deadline for preventing serious harm, such as an expiry or the start of a violation. Absent if there is none,
-    /// or if the node is older than 0.7.
+    /// The deadline for preventing serious harm, such as an expiry or the start of a violation. Absent if there is
+    /// none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Timestamp>,
-    /// The number of unlisted problems that this item summarizes. Absent if it is not a summary, or if the node is older
-    /// than 0.7.
+    /// The number of unlisted problems that this item summarizes. Absent if it is not a summary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summarizes: Option<u64>,
     /// True if accepting the expiry of the named license would end this item. Absent if it is false.
     #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub can_accept: bool,
-    /// The license day on which a pool or stack has exceeded its quota. Absent for other items, or if the node is older
-    /// than 0.12.
+    /// The license day on which a pool or stack has exceeded its quota. Absent for other items.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub day: Option<Date>,
 }

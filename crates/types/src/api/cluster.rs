@@ -55,7 +55,7 @@ pub struct Cluster {
     pub active_group: String,
     /// The join tickets that have not been used yet.
     pub tickets: Vec<OpenTicket>,
-    /// The status of the most recent backups. Not reported by version 0.1.
+    /// The status of the most recent backups.
     #[cfg_attr(feature = "server", schema(value_type = Backups, required = true))]
     pub backups: Option<Backups>,
     /// The clusters that this one was restored from, newest first; absent if there are none.
@@ -65,7 +65,7 @@ pub struct Cluster {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_nodes: Vec<RejectedNode>,
     /// The last node of each name that no member has any more; absent if there are none, or if the request specifies
-    /// `at`. Reported since version 0.7.
+    /// `at`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_members: Vec<FormerMember>,
 }
@@ -133,14 +133,13 @@ pub struct Member {
     /// The earliest expiry time among the node's certificates issued by the cluster's CA, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
-    /// The site id of the CA that issued the node's certificates; absent if it is unknown. Reported since version 0.5.
+    /// The site id of the CA that issued the node's certificates; absent if it is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_site: Option<String>,
-    /// The site ids of the CAs whose certificates the node accepts from its peers; absent if they are unknown. Reported
-    /// since version 0.7.
+    /// The site ids of the CAs whose certificates the node accepts from its peers; absent if they are unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trusted_sites: Vec<String>,
-    /// The reason why the node's certificate files are unusable; otherwise absent. Reported since version 0.5.
+    /// The reason why the node's certificate files are unusable; otherwise absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_error: Option<String>,
     /// Offset of the node's clock from cluster time in milliseconds, if known; positive if the clock is ahead.
@@ -149,7 +148,7 @@ pub struct Member {
     /// Number of records by which the node lags behind the most up-to-date member, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind_records: Option<u64>,
-    /// Free space on the node's data disk at the last contact, in bytes. Not reported by version 0.1.
+    /// Free space on the node's data disk at the last contact, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_free_bytes: Option<u64>,
     /// Total size of the node's data disk in bytes.
@@ -158,24 +157,22 @@ pub struct Member {
     /// The latest round-trip time from the responding node to this node, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub round_trip_us: Option<u64>,
-    /// Average duration of the node's recent log syncs, in microseconds. This field and the following ones are not
-    /// reported by versions 0.1 and 0.2.
+    /// Average duration of the node's recent log syncs, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_us: Option<u64>,
     /// True if the node reports that it accepts writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub takes_writes: Option<bool>,
-    /// True if the node has a leader but its writes do not complete; otherwise absent. Reported since version 0.4.
+    /// True if the node has a leader but its writes do not complete; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub busy: bool,
-    /// True if the node has turned clients away within the last minute; otherwise absent. Reported since version 0.5.
+    /// True if the node has turned clients away within the last minute; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overloaded: bool,
-    /// The node's `machine` setting; absent if it is not set or the node is down. Reported since version 0.5.
+    /// The node's `machine` setting; absent if it is not set or the node is down.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
-    /// The peer host names that the node resolves slowly or not at all; absent if there are none. Reported since
-    /// version 0.4.
+    /// The peer host names that the node resolves slowly or not at all; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lookup_problems: Vec<LookupProblem>,
     /// How long the node's disk has been unresponsive, in milliseconds; absent while the disk responds.
@@ -187,13 +184,13 @@ pub struct Member {
     /// The error that prevents the leader from sending the node a snapshot that it needs; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_error: Option<String>,
-    /// Present while the node is receiving or installing a snapshot. Reported since version 0.6.
+    /// Present while the node is receiving or installing a snapshot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_transfer: Option<SnapshotTransfer>,
     /// Present if the node has dropped records from days that are still within `retention_days`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_past: Option<ShortPast>,
-    /// Present if the node's disk is too small for the configured retention. Reported since version 0.4.
+    /// Present if the node's disk is too small for the configured retention.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_forecast: Option<DiskForecast>,
     /// True if a merge of the node's journal files is waiting for free disk space; otherwise absent.
@@ -284,7 +281,7 @@ pub struct Ticket {
     pub node: u64,
     /// The cluster id.
     pub cluster_id: String,
-    /// The cluster's original id, which its CA still uses after a restore. Not reported by version 0.1.
+    /// The cluster's original id, which its CA still uses after a restore.
     #[cfg_attr(feature = "server", schema(value_type = String, required = true))]
     pub authority: Option<String>,
     /// The time at which the ticket expires.

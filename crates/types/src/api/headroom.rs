@@ -42,16 +42,16 @@ pub struct Headroom {
     pub patterns: BTreeMap<String, String>,
     /// The requested slaves that the user may not report for. They are omitted from `slaves`.
     pub denied: Vec<String>,
-    /// True if the cluster accepts check-ins from agents, which requires its upgrade to 0.5.
+    /// True if the cluster accepts check-ins from agents.
     #[serde(default)]
     pub tracks_agents: bool,
-    /// Present if the cluster accepts `POST /api/v1/usage/late`, which requires its upgrade to 0.6.
+    /// Present if the cluster accepts `POST /api/v1/usage/late`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_usage: Option<LateUsageTerms>,
-    /// The keys of `slaves` that have never reported, or were forgotten. Nodes before 0.9 omit this field.
+    /// The keys of `slaves` that have never reported, or were forgotten.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown_slaves: Option<Vec<String>>,
-    /// True if the cluster accepts the notice that an agent's watches match no file, which requires its upgrade to 0.9.
+    /// True if the cluster accepts the notice that an agent's watches match no file.
     #[serde(default)]
     pub tracks_unmatched_watches: bool,
 }
@@ -80,7 +80,7 @@ pub struct PoolHeadroom {
     pub quota_bytes: u64,
     /// The state that follows from these two numbers. The usage of other pools and of the stack does not affect it.
     pub state: QuotaState,
-    /// The settings and state of the pool's gate. Not reported before version 0.5.
+    /// The settings and state of the pool's gate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<PoolGate>,
 }

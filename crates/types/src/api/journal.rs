@@ -71,7 +71,7 @@ pub struct Digest {
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct JournalPage {
     /// The cluster id. Pass it as `cluster` in the next request to detect a restore, after which the same positions
-    /// refer to different records. Not reported by version 0.1.
+    /// refer to different records.
     #[cfg_attr(feature = "server", schema(value_type = String, required = true))]
     pub cluster_id: Option<String>,
     /// The records in journal order.
@@ -160,7 +160,7 @@ pub struct JournalRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
     /// The name, with its product, of the license that the record is about. In a replacement, that is the new license.
-    /// Absent if it equals `about`, or if the node is older than 0.8.
+    /// Absent if it equals `about`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
 }

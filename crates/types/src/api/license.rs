@@ -65,7 +65,7 @@ pub struct License {
     /// In the response to an installation, the licenses that it removes. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<ReplacedLicense>,
-    /// The acceptance of the license's expiry. Absent if there is none that holds, and in the lists of 0.11.
+    /// The acceptance of the license's expiry. Absent if there is none that holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acceptance: Option<Acceptance>,
 }
@@ -127,7 +127,7 @@ pub struct LicenseWarnings {
     pub added: Vec<String>,
     /// The warnings that remain once all of them are added.
     pub warnings: Vec<String>,
-    /// The licenses that would be refused. Nodes older than 0.10 do not list them.
+    /// The licenses that would be refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusedLicense>,
     /// What the license in the parameter `renews` would still lose at its expiry. Absent without the `view` permission, or
@@ -167,7 +167,7 @@ pub struct LicensedUse {
     pub text: String,
     /// The ids of the installed licenses that have a term for it, valid ones first.
     pub licenses: Vec<String>,
-    /// The time of the next license expiry that lowers the limit; absent if there is none, and before version 0.9.
+    /// The time of the next license expiry that lowers the limit; absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_expiry: Option<Timestamp>,
 }
@@ -305,7 +305,7 @@ pub struct Stack {
     pub kind: String,
     /// The combined volume of the stack's licenses, in bytes per day.
     pub quota_bytes: u64,
-    /// The part of the quota that no pool with a fixed size has. Absent if the node is older than 0.6.
+    /// The part of the quota that no pool with a fixed size has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unallocated_bytes: Option<u64>,
     /// Bytes used on the current license day.

@@ -1,7 +1,7 @@
 //! The request and response bodies of `/api/v1`.
 //!
-//! These types can decode responses from nodes of any version. Fields that older nodes do not send are optional, and
-//! unknown fields, states and events from newer nodes are accepted.
+//! New fields are optional, because nodes of the previous release do not send them. Unknown fields, states and events
+//! from newer nodes are accepted.
 //!
 //! `docs/reference/glossary.md` defines the product's terms.
 

@@ -25,7 +25,7 @@ pub struct Change {
     pub kind: String,
     /// The object's name, or the label of a license.
     pub name: String,
-    /// The license's name with its product. Absent if it equals `name`, or if the node is older than 0.8.
+    /// The license's name with its product. Absent if it equals `name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
     /// The license id, if the object is a license.

@@ -123,11 +123,10 @@ pub struct PeriodCoverage {
     pub days: u32,
     /// True if the period has ended and all of it is covered.
     pub complete: bool,
-    /// True if the period is complete, all of its days are final, and no adjustment is left out. Never true before
-    /// version 0.5.
+    /// True if the period is complete, all of its days are final, and no adjustment is left out.
     #[serde(default, rename = "final")]
     pub is_final: bool,
-    /// The state of every day up to today, in order; absent before version 0.5.
+    /// The state of every day up to today, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<DayRange>,
 }

@@ -26,10 +26,10 @@ pub struct Pool {
     pub effective_quota_bytes: u64,
     /// Bytes used on the current license day.
     pub used_bytes: u64,
-    /// How today's usage compares with the effective quota: `ok`, `near` or `over`. Not reported before version 0.4.
+    /// How today's usage compares with the effective quota: `ok`, `near` or `over`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<QuotaState>,
-    /// The settings and state of the pool's gate. Absent until the cluster has been upgraded to 0.5.
+    /// The settings and state of the pool's gate. Absent in a past state from before the upgrade to 0.5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<PoolGate>,
     /// The GUIDs of the pool's slaves, and patterns such as `web-*`. `*` matches every slave that no other pool of the
@@ -68,8 +68,8 @@ pub struct Pool {
     /// The labels of the slaves in `slaves`, keyed by GUID. Slaves without a label are left out. Omitted in lists.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub slave_labels: BTreeMap<String, String>,
-    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
-    /// the cluster has been upgraded to 0.3.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
+    /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
     /// Today's usage after adjustments, which its gate follows; absent if there are none.

@@ -96,7 +96,7 @@ pub struct ExpiringLicense {
     pub id: String,
     /// A human-readable name for the license.
     pub label: String,
-    /// The license's name with its product. Absent if it equals `label`, or if the node is older than 0.8.
+    /// The license's name with its product. Absent if it equals `label`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
     /// The sources on which the license is installed; empty if it is installed on this cluster.
@@ -206,7 +206,7 @@ pub struct ExpiryLoss {
     pub days_above: Option<u32>,
     /// The percentiles of the daily values, for the quota of a stack and for a meter.
     pub daily: Option<Percentiles>,
-    /// The verdict on `after`; absent before version 0.5.
+    /// The verdict on `after`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
 }
@@ -279,7 +279,7 @@ pub struct SeatDemand {
     /// The users behind `true_denials`, each counted once a day; absent if no day has recorded them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied_users: Option<u64>,
-    /// The verdict on the seats and workers that are licensed now; absent before version 0.5.
+    /// The verdict on the seats and workers that are licensed now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
 }
@@ -315,7 +315,7 @@ pub struct VolumeDemand {
     pub idle_days: u32,
     /// The number of days on which the stack exceeded that day's quota.
     pub days_over: u32,
-    /// The verdict on today's quota; absent before version 0.5.
+    /// The verdict on today's quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
 }

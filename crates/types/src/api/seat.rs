@@ -27,7 +27,7 @@ pub struct SeatType {
     /// Number of seats that are not in use. For a bound type, this excludes spare seats and is 0 without a recent reading.
     pub free: u64,
     /// Number of seats that a job without a reservation or a priority could get now. Unlike `free`, this excludes seats
-    /// that are reserved, lack workers, or go to waiting clients first. Absent if the node is older than 0.6.
+    /// that are reserved, lack workers, or go to waiting clients first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available: Option<u64>,
     /// Number of free seats that are reserved.
@@ -67,11 +67,11 @@ pub struct SeatType {
     /// The reservations of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<SeatReservation>>,
-    /// The seat limits. Omitted in lists, and until the cluster has been upgraded to 0.7.
+    /// The seat limits. Omitted in lists, and in a past state from before the upgrade to 0.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Vec<SeatLimit>>,
-    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
-    /// the cluster has been upgraded to 0.3.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
+    /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }
@@ -100,8 +100,8 @@ pub struct SeatRules {
     pub borrow_seats: u64,
     /// Maximum duration for which a seat can be borrowed, in milliseconds.
     pub borrow_ms: u64,
-    /// The order in which waiting jobs of the same priority are served. Absent in the journal, and until the cluster has
-    /// been upgraded to 0.7.
+    /// The order in which waiting jobs of the same priority are served. Absent in the journal, and in a past state from
+    /// before the upgrade to 0.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<QueueOrder>,
 }
@@ -203,7 +203,7 @@ pub struct Seat {
     /// queues. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_places: bool,
-    /// For a queue entry, why it has not started. Absent if the node is older than 0.7.
+    /// For a queue entry, why it has not started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<WaitReason>,
     /// If the reason is `limit`, whose limit it is: `user:NAME`, `group:NAME` or `address:ADDRESS`.
@@ -260,8 +260,7 @@ pub struct BorrowAnswer {
     pub seat: Seat,
     /// A signed document that can be verified offline; null if the responding node has no certificate.
     pub proof: Option<BorrowProof>,
-    /// True if the borrowing period was shortened because a license expires before the requested end. Not reported
-    /// before version 0.3.
+    /// True if the borrowing period was shortened because a license expires before the requested end.
     #[serde(default)]
     #[cfg_attr(feature = "server", schema(required = true))]
     pub shortened: bool,
@@ -323,7 +322,7 @@ pub struct SeatDay {
     pub held_ms: u64,
     /// Total waiting time of the queued checkouts that got a seat, in milliseconds, without their waits at limits.
     pub waited_ms: u64,
-    /// Whether the figures are complete, and can still change; absent before version 0.5.
+    /// Whether the figures are complete, and can still change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<super::DayState>,
 }

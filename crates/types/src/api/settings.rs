@@ -42,8 +42,8 @@ pub struct Settings {
     /// documentation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, String>,
-    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
-    /// the cluster has been upgraded to 0.3.
+    /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
+    /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etag: Option<String>,
 }

@@ -202,7 +202,7 @@ pub struct SourceDay {
     /// True if the meter's values are estimates; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub estimated: bool,
-    /// Whether the figures are complete, and can still change; absent before version 0.5.
+    /// Whether the figures are complete, and can still change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<super::DayState>,
 }

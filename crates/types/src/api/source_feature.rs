@@ -1,6 +1,6 @@
 //! The features of a source that is read by a status program, and who holds them.
 //!
-//! A reading of such a source has one meter for each feature, and a survey. Older clusters cannot store surveys.
+//! A reading of such a source has one meter for each feature, and a survey.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! The verdicts of sources, and the readings that carry them.
-//!
-//! Older clusters cannot store verdicts.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,15 +25,13 @@ pub struct SourceReading {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<SourceProblem>,
     /// The server's own assessment. If it is absent, a reading with a `problem` keeps the previous verdict, and any
-    /// other reading clears it. Nodes before version 0.4 reject this field.
+    /// other reading clears it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SourceVerdict>,
-    /// The hosts that hold seats. Bound seat types only use readings that have this field. Nodes before version 0.4
-    /// reject it.
+    /// The hosts that hold seats. Bound seat types only use readings that have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holders: Option<SourceHolders>,
-    /// The details of a reading that has `holders`. Its meters then count only the seats that are checked out. Nodes before
-    /// version 0.5 reject this field.
+    /// The details of a reading that has `holders`. Its meters then count only the seats that are checked out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survey: Option<SourceSurvey>,
 }

@@ -184,8 +184,8 @@ pub struct StatementSeatType {
     pub users: Vec<StatementHolder>,
     /// The user groups, largest first. A user's time is divided equally among their groups.
     pub groups: Vec<StatementHolder>,
-    /// For a bound type, the number of sessions whose lease expired in the period. If their jobs kept running, the later
-    /// time is missing from `held_ms`. Absent for a licensed type, and before version 0.7.
+    /// For a bound type, the number of sessions whose lease expired in the period. If their jobs kept running, the
+    /// later time is missing from `held_ms`. Absent for a licensed type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_sessions: Option<u64>,
 }

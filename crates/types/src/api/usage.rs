@@ -21,12 +21,12 @@ pub struct UsageHistory {
     /// The dimension that usage is grouped by.
     pub by: String,
     /// The first day from which the history for this dimension is complete. Before that day, a missing day or row does
-    /// not imply zero usage. Not reported by version 0.1.
+    /// not imply zero usage.
     #[cfg_attr(feature = "server", schema(value_type = Date, required = true))]
     pub kept_from: Option<Date>,
     /// The usage for each day.
     pub days: Vec<UsageDay>,
-    /// The state of every day up to today, in order; absent before version 0.5.
+    /// The state of every day up to today, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<DayRange>,
     /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
@@ -71,7 +71,7 @@ pub struct UsageDay {
     pub reports: u64,
     /// The usage for each value of the dimension, largest first.
     pub rows: Vec<UsageRow>,
-    /// Whether the figures are complete, and can still change; absent before version 0.5.
+    /// Whether the figures are complete, and can still change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<DayState>,
     /// The bytes that were reported; absent unless an adjustment has changed them.

@@ -177,7 +177,7 @@ pub struct NewToken {
     /// Lifetime of the token in milliseconds; defaults to one year.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// If true, the token cannot create tokens, users or tickets, or set passwords. Requires version 0.4.
+    /// If true, the token cannot create tokens, users or tickets, or set passwords.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub restricted: bool,
 }

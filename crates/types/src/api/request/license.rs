@@ -49,8 +49,8 @@ impl GrantRequest {
 pub struct LicenseWarningsQuery {
     /// Up to 100 licenses, in the order of their installation.
     pub licenses: Vec<PlannedLicense>,
-    /// Up to 10 public keys in PEM format. The licenses are judged as if these keys were trusted, unless the cluster has
-    /// distrusted them. Nodes older than 0.10 reject this field.
+    /// Up to 10 public keys in PEM format. The licenses are judged as if these keys were trusted, unless the cluster
+    /// has distrusted them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assumed_keys: Vec<String>,
 }

@@ -17,7 +17,7 @@ pub struct IdTokenRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub username: Option<String>,
     /// The types of which the job will need a seat, possibly after the login has expired. An empty name stands for any
-    /// type. Supported since version 0.5.
+    /// type.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seat_types: Vec<String>,
 }
@@ -38,7 +38,7 @@ impl IdTokenRequest {
 pub struct TrustRules {
     /// The rules. A token must match one of them.
     pub rules: Vec<TrustRule>,
-    /// Those of the rules that are broad on purpose. If absent, rules keep their marks. Supported since version 0.5.
+    /// Those of the rules that are broad on purpose. If absent, rules keep their marks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub intended: Option<Vec<TrustRule>>,
 }

@@ -42,7 +42,7 @@ pub struct SeatRulesChanges {
     /// Maximum duration for which a seat can be borrowed, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub borrow_ms: Option<u64>,
-    /// The order in which waiting jobs of the same priority are served. Supported since version 0.7.
+    /// The order in which waiting jobs of the same priority are served.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub order: Option<QueueOrder>,
 }
@@ -107,8 +107,8 @@ pub struct NewSeatBinding {
     /// Number of seats that the queue leaves free for holders outside it; defaults to 0.
     #[serde(default)]
     pub spare: u64,
-    /// The reservations of the server that all jobs of the type can use, such as `HOST_GROUP cluster`. If absent, they stay as
-    /// they are. Supported since version 0.5.
+    /// The reservations of the server that all jobs of the type can use, such as `HOST_GROUP cluster`. If absent, they
+    /// stay as they are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<String>>,
 }
