@@ -111,12 +111,9 @@ async fn status(context: &Context, lists_all: bool) -> Result<(), Failure> {
         "healthy": null, "cluster": cluster.json, "stacks": stacks.part(ITEMS), "notices": notices, "attention": attention,
     });
     context.out.either(&status, || {
-        // `attention` lists everything that needs an operator's attention, including the licenses' notices. The oldest
-        // nodes do not have that list, so only the notices are shown for them.
-        let problems: String = match attention {
-            Some(items) => format_lines(attention_lines(items, cluster.time, lists_all)),
-            None => notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect(),
-        };
+        // The attention items include the licenses' notices.
+        let problems = attention.map(|items| format_lines(attention_lines(items, cluster.time, lists_all)));
+        let problems = problems.unwrap_or_default();
         format!("{}\n{}{problems}", print::lines(&cluster.json, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
     })
 }

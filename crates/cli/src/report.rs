@@ -110,7 +110,7 @@ impl Make {
         let request = request.query("short_excerpt", short_excerpt);
 
         let client = context.client.connect()?;
-        let request = period.add_to(request, &client).await?;
+        let request = period.add_to(request);
         let spinner = print::spinner("reading the journal");
         let download = client.download(request).await;
         spinner.finish_and_clear();

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::health::{Kind, kinds};
 use quartermaster_types::{duration, quantity, text};
 
@@ -59,20 +58,10 @@ pub(crate) fn literal_names<'a>(noun: &str, names: impl IntoIterator<Item = &'a 
     }
 }
 
-/// Warns about slave names that look like lists or unsupported patterns, and about patterns that the cluster does not
-/// support yet. A caller who may not view the cluster gets no warning about the latter.
-pub(crate) async fn slave_names(client: &Client, names: &[String]) {
-    for warning in names.iter().filter_map(|name| text::slave_name_warning(name)) {
+/// Warns about slave names that look like lists or unsupported patterns.
+pub(crate) fn slave_names<'a>(names: impl IntoIterator<Item = &'a String>) {
+    for warning in names.into_iter().filter_map(|name| text::slave_name_warning(name)) {
         warn(&warning);
-    }
-
-    if let Some(pattern) = names.iter().find(|name| *name != "*" && name.ends_with('*'))
-        && client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).has_slave_patterns())
-    {
-        warn(&format!(
-            "`{pattern}` matches only a slave with exactly that name; run `quartermaster cluster upgrade`, then enter \
-             it again to make it a pattern"
-        ));
     }
 }
 
@@ -81,13 +70,13 @@ pub(crate) fn stored_literals<'a>(names: impl IntoIterator<Item = &'a String>) {
     for name in names {
         warn(&format!(
             "`{name}` matches only a slave with exactly that name, because it was entered before the cluster supported \
-             patterns; enter it again after the upgrade"
+             patterns; enter it again to make it a pattern"
         ));
     }
 }
 
-/// Returns a filter's value with the capitalization that it has in `known`, because older nodes are case-sensitive. An
-/// unknown value matches nothing, so it causes a warning, and is returned unchanged.
+/// Returns a filter's value with the capitalization that it has in `known`. An unknown value matches nothing, so it
+/// causes a warning, and is returned unchanged.
 pub(crate) fn filter_value(
     noun: &str,
     given: Option<String>,

@@ -3,11 +3,10 @@
 use std::fs;
 
 use jiff::{SignedDuration, Timestamp};
-use quartermaster_testkit::{MockServer, Output, Reaction, require};
+use quartermaster_testkit::{Output, require};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
-use crate::harness::node::quartermaster;
 
 const REFUSED: i32 = 6;
 
@@ -103,18 +102,6 @@ fn a_final_day_is_billed_once_and_only_with_late() {
     site.cluster.run("slave forget db-1 --yes").succeeds();
     site.report(1, "--sequence 1 --late").exits(REFUSED).prints_to_stderr("forgotten");
     assert_eq!(site.billed(), 1_540);
-}
-
-#[test]
-fn an_older_cluster_still_answers_too_old() {
-    for (status, code) in [(404, "not_found"), (409, "rule_broken")] {
-        let node = MockServer::scripted([
-            Reaction::respond(status, json!({"error": {"code": code, "message": "old", "done": "no"}}).to_string()),
-            Reaction::respond(200, json!({"results": [{"status": "refused", "reason": "too_old"}]}).to_string()),
-        ]);
-        let line = format!("usage report --slave db-1 --sequence 1 --bytes 5 --late --addr {}", node.url);
-        quartermaster(&line).run().exits(REFUSED).prints_to_stderr("too_old").prints_to_stderr("rules version 10");
-    }
 }
 
 #[test]

@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use quartermaster_client::Client;
 use quartermaster_client::types::{Cluster, Member};
-use quartermaster_core::domain::state::RULES_11;
 use quartermaster_presentation::health::quoted;
 use quartermaster_system::identity::TicketMember;
 
 use super::lookup::{self, peer_host};
-use crate::{Failure, print, status};
+use crate::{Failure, status};
 
 /// Number of seconds to wait for the cluster to notice that a node is down.
 const NOTICE_SECONDS: u32 = 10;
@@ -38,14 +37,6 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
     }
 
     let Some(old) = known.iter().find(|node| node.name == requested.name) else {
-        if !lists_former_members(cluster) {
-            print::say(&format!(
-                "warning: {} is not a member, and this cluster's version cannot tell whether it was one; check the name",
-                requested.name
-            ));
-            return Ok(requested);
-        }
-
         let names: Vec<&str> = cluster.members.iter().map(|member| member.name.as_str()).collect();
         let message =
             format!("no node named {} has been a member; the members are {}", requested.name, names.join(", "));
@@ -61,11 +52,6 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
     }
     let message = format!("node {} is not on {host}: its addresses are {} and {}", old.name, old.api, old.peer);
     Err(Failure::usage(message).hint(format!("check the host name; to use another host, run {commands}")))
-}
-
-/// Returns false if the responding node is older than 0.7, and so omits the former members.
-fn lists_former_members(cluster: &Cluster) -> bool {
-    cluster.members.iter().any(|member| member.id == cluster.node && member.newest_rules >= Some(RULES_11.number()))
 }
 
 /// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
@@ -86,13 +72,12 @@ mod tests {
     use super::*;
 
     /// Node `n1` is a member with two hosts and unusual ports, and `n2` was removed.
-    fn cluster(newest_rules: u32) -> Cluster {
+    fn cluster() -> Cluster {
         let member = Member {
             id: 1,
             name: "n1".into(),
             peer: "[fd00::1]:7001".into(),
             api: "https://n1.example:7000".into(),
-            newest_rules: Some(newest_rules),
             ..Member::default()
         };
         let former = FormerMember {
@@ -121,7 +106,7 @@ mod tests {
             ("n1", [None, Some(8090)], "https://n1.example:7000 [fd00::1]:8090"),
             ("n2.example", [None, None], "https://n2.example:9000 n2.example:9001"),
         ] {
-            assert_eq!(addresses(&cluster(RULES_11.number()), host, ports), expected);
+            assert_eq!(addresses(&cluster(), host, ports), expected);
         }
     }
 
@@ -135,24 +120,19 @@ mod tests {
             ),
             ("n2.exmaple", "run `quartermaster cluster prepare n2.exmaple`"),
         ] {
-            let error = addresses(&cluster(RULES_11.number()), host, [None, None]);
+            let error = addresses(&cluster(), host, [None, None]);
             assert!(error.starts_with("error: ") && error.contains(expected), "{error}");
         }
     }
 
     #[test]
     fn a_host_means_the_member_that_has_taken_over_the_address_of_a_former_one() {
-        let mut cluster = cluster(RULES_11.number());
+        let mut cluster = cluster();
         cluster.members[0].peer = "n2.example:9001".into();
         assert_eq!(addresses(&cluster, "n2.example", [None, None]), "https://n1.example:7000 n2.example:9001");
 
         // On another port, the member only shares the host with the node that is named after it.
         cluster.members[0].peer = "n2.example:7001".into();
         assert_eq!(addresses(&cluster, "n2.example", [None, None]), "https://n2.example:9000 n2.example:9001");
-    }
-
-    #[test]
-    fn an_unknown_name_is_accepted_if_the_node_cannot_list_former_members() {
-        assert_eq!(addresses(&cluster(10), "n3.example", [None, None]), "https://n3.example:8089 n3.example:8090");
     }
 }

@@ -171,7 +171,7 @@ pub(super) async fn request(
 }
 
 /// Checks that a new node with this identity and the members would accept each other's certificates. Members that are
-/// down or too old to report their CAs are assumed to agree.
+/// down are assumed to agree.
 pub(super) fn check_trust<'a>(
     identity: &NodeIdentity,
     members: impl IntoIterator<Item = &'a Member>,

@@ -8,7 +8,7 @@
 use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
-use quartermaster_client::types::{Cluster, Identity, Page, Token};
+use quartermaster_client::types::{Identity, Page, Token};
 use quartermaster_client::{Client, ClientError, Discovery, Request};
 use quartermaster_presentation::credentials::LOGIN_LABEL;
 use quartermaster_presentation::health::with_name;
@@ -101,7 +101,7 @@ impl Login {
         // permission.
         let cluster = client.cluster().await.ok();
         if let Some(discovery) = options.members() {
-            complete_discovery(context, &client, discovery, cluster.as_ref());
+            warn_of_untrusted(context, discovery);
         }
 
         let login = SavedLogin {
@@ -197,15 +197,8 @@ impl Login {
     }
 }
 
-/// Learns the members from a node that is too old to name them in a header, and warns of those that cannot be used.
-fn complete_discovery(context: &Context, client: &Client, discovery: &Discovery, cluster: Option<&Cluster>) {
-    if let Some(cluster) = cluster
-        && discovery.members().is_none()
-    {
-        let nodes: Vec<String> = cluster.members.iter().map(|member| member.api.clone()).collect();
-        client.learn_members(&cluster.cluster_id, &nodes);
-    }
-
+/// Warns of discovered members that cannot be used.
+fn warn_of_untrusted(context: &Context, discovery: &Discovery) {
     let untrusted = discovery.untrusted();
     if !untrusted.is_empty() {
         context.out.say(&format!(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewToken, TokenAnswer};
-use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::{name, pointer};
 use quartermaster_types::duration;
 
@@ -108,13 +108,7 @@ impl Create {
             ttl_ms: self.ttl.map(duration::millis),
             restricted: self.restricted,
         };
-        Response::to(Request::create_token(&token), client).await.map_err(|error| {
-            // A node before 0.4 does not know the field, and rejects the body.
-            let is_too_old =
-                self.restricted && matches!(&error, ClientError::Refused { error, .. } if error.code == "bad_body");
-            let failure = Failure::from(error);
-            if is_too_old { failure.hint("restricted tokens require version 0.4 on every node") } else { failure }
-        })
+        Ok(Response::to(Request::create_token(&token), client).await?)
     }
 
     /// Outputs the token, and revokes it if that fails.

@@ -175,14 +175,13 @@ impl UserCommand {
         let client = context.client.connect()?;
         let out = context.out;
         match self {
-            UserCommand::List { search } => out.if_empty("no users found").list(
-                &search.list(&client, Request::users().query("all", true), |user: &User| vec![&user.name]).await?,
-                &COLUMNS,
-            ),
+            UserCommand::List { search } => out
+                .if_empty("no users found")
+                .list(&search.list(&client, Request::users().query("all", true)).await?, &COLUMNS),
             UserCommand::Show { name } => show(out, &Response::to(Request::user(&name), &client).await?),
             UserCommand::Create { name, roles, slave, source, new_password_file, no_password } => {
                 let slave = slave_id(&client, slave).await?;
-                warnings::slave_names(&client, slave.as_slice()).await;
+                warnings::slave_names(&slave);
                 warnings::literal_names("source", &source);
                 let password = first_password(new_password_file.as_deref(), no_password)?;
                 let user = NewUser { roles: list::all(roles), slave, source, ..NewUser::new(name, password.expose()) };
@@ -190,7 +189,7 @@ impl UserCommand {
             }
             UserCommand::Edit { name, roles, mode, disable, enable, slave, any_slave, source, no_source } => {
                 let slave = slave_id(&client, slave).await?;
-                warnings::slave_names(&client, slave.as_slice()).await;
+                warnings::slave_names(&slave);
                 warnings::literal_names("source", &source);
                 let changes = UserChanges {
                     roles: (!roles.is_empty()).then(|| list::all(roles)),

@@ -146,7 +146,7 @@ impl Adjust {
 /// Returns a day's statement, or `None` if the caller cannot read it.
 async fn statement_of(client: &Client, day: Date) -> Result<Option<Statement>, Failure> {
     match client.statement(Period::Between(day, day), &StatementScope::All, None).await {
-        // If the day is invalid or the node is too old, the adjustment itself gets the more helpful error.
+        // If the day is invalid, the adjustment itself gets the more helpful error.
         Err(ClientError::Refused { status: 400 | 403 | 404, .. }) => Ok(None),
         other => Ok(Some(other?)),
     }

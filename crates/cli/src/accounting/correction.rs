@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use quartermaster_client::types::{CorrectedDay, CorrectedUsage, NewCorrection, Slave, Statement};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{option, quoted};
 use quartermaster_types::quantity::human;
@@ -27,12 +26,6 @@ const COLUMNS: [Field; 7] = [
 
 pub(super) async fn run(context: &Context, mut request: NewCorrection) -> Result<(), Failure> {
     let client = context.client.connect()?;
-    // An older node would only respond that the route does not exist.
-    if client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).corrects_slaves()) {
-        return Err(Failure::refused("correcting a slave's usage requires a cluster upgrade")
-            .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
-    }
-
     request.slaves = labels::slaves(&client, request.slaves).await?;
     let result = Response::<CorrectedUsage>::to(Request::correct_usage(&request), &client).await?;
 

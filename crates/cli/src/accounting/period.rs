@@ -3,8 +3,7 @@
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use quartermaster_client::types::{Date, PeriodPreset};
-use quartermaster_client::{Client, ClientError, Period, Request};
-use quartermaster_core::domain::rules::Rules;
+use quartermaster_client::{Period, Request};
 use serde::de::DeserializeOwned;
 
 use crate::{Context, Failure, Response};
@@ -43,42 +42,21 @@ impl PeriodOptions {
     }
 
     /// Adds the period to a request whose route has its own defaults.
-    pub(crate) async fn add_to(&self, request: Request, client: &Client) -> Result<Request, Failure> {
-        let Some(preset) = self.period else { return Ok(request.maybe("from", self.from).maybe("to", self.to)) };
-
-        // Nodes before 0.5 would ignore `period` here, so a cluster that may still have one gets dates instead.
-        // `records_demand` serves as the version check, because it is only true once all of them have been upgraded.
-        let dates = match client.cluster().await {
-            Ok(cluster) if !Rules::new(cluster.rules).records_demand() => {
-                let unsupported = || Failure::refused(format!("the period {preset} requires version 0.7 on the nodes"));
-                Some(preset.days(cluster.day).ok_or_else(|| unsupported().hint("use --from and --to"))?)
-            }
-            Ok(_) | Err(ClientError::Refused { status: 403, .. }) => None,
-            Err(error) => return Err(error.into()),
-        };
-        Ok(match dates {
-            Some((from, to)) => request.query("from", from).query("to", to),
-            None => request.query("period", preset),
-        })
+    pub(crate) fn add_to(&self, request: Request) -> Request {
+        request.maybe("period", self.period).maybe("from", self.from).maybe("to", self.to)
     }
 }
 
 /// Prints a response in the chosen format. Its notes go to standard error, so that they are also seen with CSV.
-///
-/// `is_supported` returns false if the response shows that an older node has ignored some of the options.
 pub(crate) async fn show<T: DeserializeOwned>(
     context: &Context,
     request: Request,
-    is_supported: impl FnOnce(&T) -> bool,
     notes: fn(&T) -> &[String],
     tables: fn(&T) -> Vec<String>,
 ) -> Result<(), Failure> {
     let client = context.client.connect()?;
     let out = context.out;
     let response = Response::<T>::to(request.clone(), &client).await?;
-    if !is_supported(&response) {
-        return Err(Failure::refused("these options require version 0.5 on the node").hint("upgrade the cluster"));
-    }
 
     if out.is_csv() {
         out.text(&client.send(request.query("format", "csv").accept("text/csv")).await?.text())?;

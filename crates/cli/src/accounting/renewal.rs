@@ -43,9 +43,7 @@ fn parse_days(text: &str) -> Result<u32, &'static str> {
 impl RenewalsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let request = Request::renewals(self.period.or(PeriodPreset::Last365Days)?, self.within);
-        // `show` can reject the response of an older node that ignored an option. This command accepts every response.
-        let is_supported = |_: &Renewals| true;
-        period::show(context, request, is_supported, |renewals: &Renewals| &renewals.notes, tables).await
+        period::show(context, request, |renewals: &Renewals| &renewals.notes, tables).await
     }
 }
 

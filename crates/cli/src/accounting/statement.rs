@@ -59,12 +59,7 @@ impl StatementCommand {
             request = request.query("group", group);
         }
 
-        // An older node ignores `by` and `group`, and would split the cost differently. A newer one repeats both in its
-        // response, which shows that it has applied them.
-        let is_supported = |statement: &Statement| {
-            statement.by == self.by && statement.paying_groups.is_empty() == self.group.is_empty()
-        };
-        period::show(context, request, is_supported, |statement: &Statement| &statement.notes, tables).await
+        period::show(context, request, |statement: &Statement| &statement.notes, tables).await
     }
 }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use check::Check;
 use clap::{Args, Subcommand};
 use quartermaster_agent::{self, Agent, AgentSettings, WatchSettings};
-use quartermaster_client::{Client, ClientError, Request, types};
+use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_system::{logging, systemd};
 use serde_json::Value;
@@ -204,8 +204,7 @@ impl AgentCommand {
             AgentSubcommand::Check(check) => check.run(context).await,
             AgentSubcommand::List { search } => {
                 let request = Request::agents().query("all", true);
-                let agents =
-                    search.list(&context.client.connect()?, request, |agent: &types::Agent| vec![&agent.host]).await?;
+                let agents = search.list(&context.client.connect()?, request).await?;
                 let if_empty =
                     "no agents with counters or a gate found; for the others, see `slave list` and `source list`";
                 context.out.if_empty(if_empty).list(&agents, &AGENTS)

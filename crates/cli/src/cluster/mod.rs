@@ -185,7 +185,7 @@ async fn update(context: &Context, node: &str, addresses: &MemberAddresses) -> R
     let node = node_id(&client, node).await?;
     let cluster = Response::<Cluster>::to(Request::update_member(node, addresses), &client).await?;
 
-    // The leader has committed the addresses, but a follower that lags or runs 0.7 may still list the previous ones.
+    // The leader has committed the addresses, but a follower that lags may still list the previous ones.
     let mut members = cluster.rows(pointer!(Cluster.members)).to_vec();
     if let Some(member) = members.iter_mut().find(|member| member["id"] == node) {
         for (field, address) in [("peer", &addresses.peer), ("api", &addresses.api)] {
@@ -203,11 +203,11 @@ async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
     let site = match file {
         Some(file) => hex::encode(identity::site(&files::read_pem(file, MAX_PEM_BYTES)?)?),
         None => {
-            let too_old = || {
-                Failure::failed("this node's version cannot report the site id")
-                    .hint("upgrade it, or run `quartermaster cluster site operator/ca.pem`")
+            let unknown = || {
+                Failure::failed("the node cannot report the site id")
+                    .hint("run `quartermaster cluster site operator/ca.pem`")
             };
-            status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(too_old)?
+            status::cluster(&context.client.connect()?).await?.site.clone().ok_or_else(unknown)?
         }
     };
     context.out.either(&json!({ "site": site }), || format!("{}\n", print::plain(&site)))

@@ -69,10 +69,6 @@ const MAX_SKEW_MS: u64 = 60_000;
 /// Describes the difference between cluster time and the nodes' clocks.
 pub(crate) fn difference(cluster: &Cluster) -> String {
     let Some(ahead) = cluster.clocks_ahead_ms else {
-        // Nodes of version 0.1 do not report their clocks.
-        if cluster.members.iter().all(|member| member.clock_ahead_ms.is_none()) {
-            return "no node reports its clock".to_owned();
-        }
         let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
         if voters().filter(|member| member.clock_ahead_ms.is_some()).count() * 2 <= voters().count() {
             return "too few nodes report their clocks to check it".to_owned();

@@ -45,16 +45,15 @@ impl Goal<'_> {
         self.keeps(Kind::UserGroups, &self.wanted.user_groups, &self.current.config.user_groups, name)
     }
 
-    /// Makes the request that creates an object fail if somebody else has created it since it was read.
-    fn guard_creation(self, is_new: bool, request: Request) -> Request {
-        // A cluster that reports no etags is too old for conditional writes.
-        if is_new && !self.current.etags.is_empty() { request.if_absent() } else { request }
-    }
-
     fn keeps_role(self, name: &str) -> bool {
         self.current.builtin_roles.contains_key(name)
             || self.keeps(Kind::Roles, &self.wanted.roles, &self.current.config.roles, name)
     }
+}
+
+/// Makes the request that creates an object fail if somebody else has created it since it was read.
+fn guard_creation(is_new: bool, request: Request) -> Request {
+    if is_new { request.if_absent() } else { request }
 }
 
 /// Returns the steps for roles, users and user groups, which `order` then sorts.
@@ -67,7 +66,7 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<Account
     let mut steps = Vec::new();
     for (name, role) in all(&wanted.roles) {
         let before = get(&current.roles, name);
-        let request = || goal.guard_creation(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)));
+        let request = || guard_creation(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)));
         if let Some(step) = Step::towards(Kind::Roles, name, before, role, request) {
             let change = compare(before.map(|role| &role.rights), Some(&role.rights));
             let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights(&role.rights) };
@@ -165,7 +164,6 @@ fn create_user(name: &str, wanted: &User, password: Option<&Secret>) -> Option<A
 fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
     let slave = wanted.slave.is_some().then(|| restriction(wanted.slave.as_ref()));
     let step = Step::towards(Kind::Users, name, Some(before), wanted, || {
-        // Older nodes reject `source`, so it is only sent when it changes.
         let changes_source = wanted.source.is_some() && before.source != wanted.source;
         let changes = UserChanges {
             roles: wanted.roles.clone().map(Vec::from_iter),
@@ -235,7 +233,7 @@ fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountSte
         let members = stage.members.clone().or(previous.members).unwrap_or_default();
         let step = Step::towards(Kind::UserGroups, name, before.as_ref(), &stage, || {
             let whole = NewUserGroup { roles: Vec::from_iter(roles.clone()), members: Vec::from_iter(members.clone()) };
-            goal.guard_creation(before.is_none(), Request::put_user_group(name, &whole))
+            guard_creation(before.is_none(), Request::put_user_group(name, &whole))
         });
 
         let command = UserCommand::PutUserGroup { name: name.into(), roles: names(&roles), members: names(&members) };
@@ -296,11 +294,6 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     for (name, user) in all(&wanted.users) {
         if let Some(source) = user.source.as_ref().filter(|source| !source.is_empty()) {
             check_new_name(NEWEST_RULES, Word::SOURCE, source).map_err(refused(&["users", name, "source"]))?;
-            if !goal.current.rules.binds_users_to_sources() {
-                let message =
-                    "binding a user to a source requires a cluster upgrade: run quartermaster cluster upgrade";
-                return Err(fault(&["users", name, "source"], message));
-            }
         }
     }
 

@@ -87,7 +87,7 @@ impl Apply {
         self.check_prune(&wanted)?;
 
         let client = context.client.connect()?;
-        warnings::slave_names(&client, &inputs::slave_names(&wanted).cloned().collect::<Vec<_>>()).await;
+        warnings::slave_names(inputs::slave_names(&wanted));
         crate::account::oidc::warn_about(&client, oidc::rules(&wanted), oidc::links(&wanted)).await;
 
         // Planning tries out new licenses. If they are then installed, the node's warnings would appear twice.

@@ -72,9 +72,6 @@ fn merged(name: &str, before: Option<&SeatType>, wanted: &SeatType) -> Result<Op
 
 fn check(goal: Goal<'_>, name: &str, wanted: &SeatType, new: &NewSeatBinding) -> Result<(), Fault> {
     let at = ["seats", name, "source"];
-    if !goal.current.rules.has_seat_bindings() {
-        return Err(fault(&at, "binding seat types requires a cluster that has been upgraded to 0.4"));
-    }
     let stored = Binding { source: new.source.as_str().into(), feature: new.feature.as_str().into(), spare: new.spare };
     binding::check(goal.current.rules, name, &stored).map_err(refused(&at))?;
 

@@ -18,7 +18,7 @@ use super::step::Kind;
 use super::values::{Allowed, Names, Quota, Span};
 use crate::Failure;
 
-/// The versions of objects, by kind and name, for conditional writes. Older clusters report none.
+/// The versions of objects, by kind and name, for conditional writes.
 pub(super) type Etags = BTreeMap<(Kind, String), String>;
 
 /// Everything that planning needs to know about the cluster and the caller.
@@ -32,7 +32,7 @@ pub(super) struct ClusterState {
     pub(super) rights: Names,
     /// True if the caller uses a token that cannot create users. Only known if accounts were read.
     pub(super) is_restricted: bool,
-    /// The version of the cluster's decision logic, which determines the features that it supports.
+    /// The cluster's rules version, under which the plan is checked.
     pub(super) rules: Rules,
     /// The cluster time.
     pub(super) now: Moment,
@@ -126,7 +126,7 @@ impl ClusterState {
     }
 
     fn record_literals(&mut self, kind: Kind, name: &str, literals: Names) {
-        if self.rules.has_slave_patterns() && !literals.is_empty() {
+        if !literals.is_empty() {
             self.literals.insert((kind, name.to_owned()), literals);
         }
     }
@@ -150,8 +150,6 @@ impl ClusterState {
             }
         }
 
-        // Older versions reject a file that mentions trust rules or links.
-        let has_oidc = self.rules.has_oidc();
         // The groups start without members, which are filled in from the users below. Their etags are thus read first,
         // so a change of members in between makes a later write fail instead of being overwritten.
         let mut groups: BTreeMap<String, UserGroup> = BTreeMap::new();
@@ -162,7 +160,7 @@ impl ClusterState {
                 UserGroup {
                     roles: Some(Names::from_iter(group.roles)),
                     members: Some(Names::new()),
-                    links: has_oidc.then(|| BTreeSet::from_iter(group.links)),
+                    links: Some(BTreeSet::from_iter(group.links)),
                 },
             );
         }
@@ -187,7 +185,7 @@ impl ClusterState {
                 disabled: Some(user.disabled),
                 slave: Some(user.slave.unwrap_or_default()),
                 source: Some(user.source.unwrap_or_default()),
-                trust: has_oidc.then(|| BTreeSet::from_iter(user.trust)),
+                trust: Some(BTreeSet::from_iter(user.trust)),
                 intended_trust: Some(BTreeSet::from_iter(user.intended_trust)).filter(|rules| !rules.is_empty()),
                 password_file: None,
             };
@@ -217,8 +215,6 @@ impl ClusterState {
             self.record_etag(Kind::Pools, &pool.name, pool.etag);
             self.record_literals(Kind::Pools, &pool.name, Names::from_iter(pool.literal_slaves));
 
-            // Older versions reject a file that mentions owners.
-            let owner = self.rules.has_pool_owners().then(|| pool.owner.unwrap_or_default());
             pools.insert(
                 pool.name,
                 Pool {
@@ -226,7 +222,7 @@ impl ClusterState {
                     quota: Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)),
                     slaves: Some(Names::from_iter(pool.slaves)),
                     description: Some(pool.description),
-                    owner,
+                    owner: Some(pool.owner.unwrap_or_default()),
                     near_at: pool.gate.map(|gate| gate.near_at),
                     close_at: pool.gate.map(|gate| gate.close_at),
                     warn_only: pool.gate.map(|gate| gate.warn_only),
@@ -244,13 +240,12 @@ impl ClusterState {
             if !self.stacks.contains_key(&stack) {
                 // The cluster creates an automatic pool for a new stack.
                 let name = format!("{AUTOMATIC_PREFIX}{stack}");
-                let owner = self.rules.has_pool_owners().then(String::new);
                 let pool = Pool {
                     stack: Some(stack.clone()),
                     quota: Some(Quota::Max),
                     slaves: Some(Names::from(["*".to_owned()])),
                     description: Some(name.clone()),
-                    owner,
+                    owner: Some(String::new()),
                     ..Pool::default()
                 };
                 self.config.pools.get_or_insert_default().entry(name).or_insert(pool);

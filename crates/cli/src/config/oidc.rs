@@ -100,9 +100,7 @@ fn add_trust_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), F
             &Vec::from_iter(intended.clone()),
             "also list it in intended_trust",
         );
-        // An older cluster cannot store `intended_trust`, so a difference only in that list is ignored.
-        let changes_intended = intended != intended_before && goal.current.rules.tracks_access();
-        if *after == before && !changes_intended {
+        if *after == before && intended == intended_before {
             continue;
         }
 
@@ -119,7 +117,7 @@ fn add_trust_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), F
         let request = || Request::set_trust(name, &body);
         let step = Step::towards(Kind::Users, name, Some(&old), &new, request);
         let command = OidcCommand::SetTrust { user: Name::from(name), rules, intended: None };
-        add(goal, &at, steps, step, command, effect(&before, after))?;
+        add(steps, step, command, effect(&before, after));
     }
     Ok(())
 }
@@ -137,7 +135,7 @@ fn add_link_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), Fa
         let [old, new] = [&before, after].map(|links| UserGroup { links: Some(links.clone()), ..UserGroup::default() });
         let request = || Request::set_links(name, &GroupLinks { links: Vec::from_iter(after.clone()) });
         let step = Step::towards(Kind::UserGroups, name, Some(&old), &new, request);
-        add(goal, &at, steps, step, OidcCommand::SetLinks { group: Name::from(name), links }, effect(&before, after))?;
+        add(steps, step, OidcCommand::SetLinks { group: Name::from(name), links }, effect(&before, after));
     }
     Ok(())
 }
@@ -146,23 +144,12 @@ fn effect<T: Ord>(before: &BTreeSet<T>, after: &BTreeSet<T>) -> Effect {
     Effect::new(!after.is_subset(before), !before.is_subset(after))
 }
 
-fn add(
-    goal: Goal<'_>,
-    at: &[&str],
-    steps: &mut Vec<AccountStep>,
-    step: Option<Step>,
-    command: OidcCommand,
-    effect: Effect,
-) -> Result<(), Fault> {
-    if !goal.current.rules.has_oidc() {
-        return Err(fault(at, "OpenID Connect requires a cluster upgrade: run quartermaster cluster upgrade"));
-    }
-    let Some(step) = step else { return Ok(()) };
+fn add(steps: &mut Vec<AccountStep>, step: Option<Step>, command: OidcCommand, effect: Effect) {
+    let Some(step) = step else { return };
 
     // This step must follow the others on the same object, such as its creation. Steps are later sorted by effect, so
     // its effect is raised to the greatest of theirs.
     let earlier = steps.iter().filter(|other| other.step.kind == step.kind && other.step.name == step.name);
     let effect = earlier.map(|other| other.effect).fold(effect, Effect::max);
     steps.push(AccountStep { step, command: UserCommand::Oidc(command), effect });
-    Ok(())
 }

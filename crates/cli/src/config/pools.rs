@@ -169,7 +169,6 @@ fn request(name: &str, before: Option<&Pool>, target: &Pool) -> Request {
 
     if let Some(before) = before {
         let slaves = (before.slaves != target.slaves).then_some(slaves);
-        // Older nodes reject `owner`, so it is only sent when it changes.
         let owner = (before.owner != target.owner).then_some(owner);
         let changes = PoolChanges {
             quota: Some(quota),
@@ -215,7 +214,7 @@ fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         // The fields that the file omits keep their old values.
         let wanted = wanted.clone();
         let old = before.cloned().unwrap_or_default();
-        let gate = gate(goal, name, &wanted, &old)?;
+        let gate = gate(name, &wanted, &old)?;
         let stack = wanted.stack.map_or_else(|| old.stack().to_owned(), |stack| stack.to_ascii_lowercase());
         if !goal.current.stacks.contains_key(&stack) && before.is_none_or(|before| before.stack() != stack) {
             return Err(fault(
@@ -237,7 +236,7 @@ fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
             "description",
         ]))?;
         let slaves = Some(wanted.slaves.or(old.slaves).unwrap_or_default());
-        let owner = owner(goal, name, wanted.owner, old.owner)?;
+        let owner = Some(owner(goal, name, wanted.owner, old.owner)?);
         let description = Some(description);
         final_pools.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner, ..gate });
     }
@@ -263,12 +262,8 @@ fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
 }
 
 /// Returns the settings of a pool's gate after the plan has run. They also apply if the pool is recreated.
-fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, Fault> {
+fn gate(name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, Fault> {
     let at = ["pools", name];
-    if wanted.policy() != PolicyChange::default() && !goal.current.rules.has_gates() {
-        return Err(fault(&at, "a gate's settings require a cluster upgrade: run quartermaster cluster upgrade"));
-    }
-
     let policy = GatePolicy::default().with(old.policy()).with(wanted.policy());
     policy.check().map_err(refused(&at))?;
     Ok(Pool {
@@ -281,14 +276,10 @@ fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, F
     })
 }
 
-/// Returns a pool's owner after the plan has run, or `None` if the cluster does not support owners.
-fn owner(goal: Goal<'_>, pool: &str, wanted: Option<String>, old: Option<String>) -> Result<Option<String>, Fault> {
-    let has_owners = goal.current.rules.has_pool_owners();
+/// Returns a pool's owner after the plan has run, or an empty name if it has none.
+fn owner(goal: Goal<'_>, pool: &str, wanted: Option<String>, old: Option<String>) -> Result<String, Fault> {
     if let Some(group) = wanted.as_ref().filter(|group| !group.is_empty()) {
         let at = ["pools", pool, "owner"];
-        if !has_owners {
-            return Err(fault(&at, "a pool's owner requires a cluster upgrade: run quartermaster cluster upgrade"));
-        }
         // A caller who cannot read the user groups leaves this check to the cluster.
         if goal.current.config.user_groups.is_some() && !goal.keeps_group(group) {
             return Err(fault(&at, format!("user group {group} would not exist after applying the file")));
@@ -296,7 +287,7 @@ fn owner(goal: Goal<'_>, pool: &str, wanted: Option<String>, old: Option<String>
     }
     // If the old owner is pruned, the pool remains without an owner.
     let old = old.filter(|group| goal.current.config.user_groups.is_none() || goal.keeps_group(group));
-    Ok(has_owners.then(|| wanted.or(old).unwrap_or_default()))
+    Ok(wanted.or(old).unwrap_or_default())
 }
 
 /// Sorts the pools in the file last, so that a conflict is reported at a line of the file.

@@ -64,9 +64,6 @@ fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -
     let rules = SeatType {
         reserve: None,
         limits: None,
-        // An older cluster reports no queue order and does not accept one. It always serves by arrival, so if the file
-        // asks for that, the field is left out.
-        order: wanted.order.filter(|order| before.order.is_some() || *order != QueueOrder::Arrival),
         source: None,
         feature: None,
         spare: None,

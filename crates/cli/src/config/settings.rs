@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_client::Request;
 use quartermaster_client::types::{self, NewChoice, SettingsChanges};
-use quartermaster_core::domain::cluster::backup::{self, ChangeSchedule};
-use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::cluster::backup;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::domain_changes;
 use quartermaster_presentation::settings::{SETTINGS, Setting};
@@ -61,10 +60,8 @@ pub(super) fn steps(wanted: &Settings, current: &ClusterState) -> Result<Vec<Ste
     for (key, written) in &wanted.values {
         let (setting, value) = parse(key, written)?;
         let formatted = setting.unit.format(&value);
-        // Only differences are checked and sent, because a cluster that has not been upgraded rejects a request that
-        // mentions a newer setting, even with an unchanged value.
         if current_settings.values.get(key) != Some(&formatted) {
-            check(key, &to_changes(Map::from_iter([(setting.field().to_owned(), value.clone())])), current.rules)?;
+            check(key, &to_changes(Map::from_iter([(setting.field().to_owned(), value.clone())])))?;
             changes.insert(setting.field().to_owned(), value);
         }
         normalized.insert(key.clone(), formatted);
@@ -95,7 +92,7 @@ fn parse(key: &str, written: &Value) -> Result<(&'static Setting, Value), Fault>
 }
 
 /// Checks a single setting against the cluster's rules, so that an error can name its line.
-fn check(key: &str, change: &SettingsChanges, rules: Rules) -> Result<(), Fault> {
+fn check(key: &str, change: &SettingsChanges) -> Result<(), Fault> {
     let at = ["settings", key];
     if let Some(zone) = change.zone.as_ref().filter(|zone| !is_zone(zone)) {
         return Err(fault(&at, format!("unknown time zone: {zone}; use an IANA name such as Europe/Berlin")));
@@ -103,8 +100,5 @@ fn check(key: &str, change: &SettingsChanges, rules: Rules) -> Result<(), Fault>
     let (settings, schedule) = domain_changes(change);
     // This is the cluster's own validation, for the general settings as well as for the backup schedule.
     backup::change(&State::default(), &settings, schedule).map_err(refused(&at))?;
-    if schedule != ChangeSchedule::default() && !rules.has_backups() {
-        return Err(fault(&at, format!("{key} requires a cluster upgrade: run quartermaster cluster upgrade")));
-    }
     Ok(())
 }

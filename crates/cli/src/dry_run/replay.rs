@@ -5,7 +5,7 @@
 
 use clap::Args;
 use quartermaster_client::types::DryRunReplay;
-use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration::{self, DAY_MS};
 use serde_json::Value;
@@ -53,16 +53,8 @@ impl Replay {
         on_response: impl FnOnce(Value) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let Some(days) = self.replay else { return on_response(client.send(change).await?.json()?) };
-        // Dry runs use a separate path, so a node without replay support cannot mistake this for the real change.
         let request = change.query("replay", format!("{days}d")).waiting(TIMEOUT);
-        match Response::to(request, &client.with_dry_run()).await {
-            // `Strange` means that the response has an unexpected form. An older node returns an ordinary dry run.
-            Err(ClientError::Strange { .. }) => {
-                Err(Failure::failed("this node does not support --replay; nothing was changed")
-                    .hint("upgrade the node"))
-            }
-            response => show(context, &response?),
-        }
+        show(context, &Response::to(request, &client.with_dry_run()).await?)
     }
 
     /// Like [`Replay::send`], but prints `message` instead of the response.

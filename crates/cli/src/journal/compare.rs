@@ -135,11 +135,7 @@ async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding)
     // The node verifies some of its files with each request, and says where to continue.
     let mut request = Some(stale(Request::journal_checksums()));
     while let Some(next) = request {
-        let checksums: Checksums = match client.send(next).await {
-            // Versions 0.1 and 0.2 lack this route, and reject `checksums` as an invalid record number.
-            Err(ClientError::Refused { status: 400 | 404, .. }) if node.checked_bytes.is_none() => break,
-            response => response?.read()?,
-        };
+        let checksums: Checksums = client.send(next).await?.read()?;
         *node.checked_bytes.get_or_insert(0) += checksums.bytes;
         node.damaged_files = Some(checksums.damaged_files.into_keys().collect());
         request = checksums.next.map(|after| stale(Request::journal_checksums()).query("after", after));

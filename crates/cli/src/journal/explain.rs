@@ -29,8 +29,7 @@ pub(crate) async fn run(context: &Context, client: &Client, seq: u64) -> Result<
     let reply = client.send(Request::record(seq).query("explain", true)).await?;
     let JournalRecord { explanation, refusal, .. } = reply.read()?;
     let Some(explanation) = explanation else {
-        let failure = Failure::failed(format!("node {} runs a version that cannot explain records", reply.node));
-        return Err(failure.hint("upgrade the node, or select another one with --addr"));
+        return Err(Failure::failed(format!("node {} did not explain the record", reply.node)));
     };
 
     // Text output rewords the refusal for people. JSON output stays as the node sent it.

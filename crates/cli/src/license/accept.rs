@@ -3,7 +3,6 @@
 use clap::Args;
 use quartermaster_client::types::{ExpiringLicense, Page};
 use quartermaster_client::{Client, Request};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::pointer;
 
 use crate::accounting::renewal::license_rows;
@@ -29,12 +28,6 @@ pub(crate) struct AcceptExpiry {
 impl AcceptExpiry {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
-        // An older node would only respond that the route does not exist.
-        if client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).accepts_expiries()) {
-            return Err(Failure::refused("accepting an expiry requires a cluster upgrade")
-                .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
-        }
-
         let mut ids = Vec::new();
         for name in self.ids {
             // A label can contain a comma, so a name is a list only if no license has all of it.

@@ -92,7 +92,7 @@ fn explain(error: ClientError, document: &[u8]) -> Failure {
 /// Says what a license adds and what it replaces. `named` has the ids from `--instead-of`.
 fn say_added(context: &Context, license: &types::License, named: &[String]) {
     let mut replaced: Vec<String> = license.replaced.iter().map(|old| print::plain(&old.text)).collect();
-    // An older node does not list the replaced licenses, nor does the response to a repeated request.
+    // The response to a repeated request does not list the replaced licenses.
     let unlisted = named.iter().filter(|id| license.replaced.iter().all(|old| old.id != **id));
     replaced.extend(unlisted.map(|id| format!("license {id}")));
 

@@ -14,7 +14,6 @@ use crate::{Context, Response, print, warnings};
 /// The installations of one command. Dropping it prints the warnings, so a command that fails halfway shows them too.
 pub(super) struct Batch {
     client: Client,
-    is_dry_run: bool,
     prediction: Option<LicenseWarnings>,
     added: BTreeSet<String>,
     /// The warnings of the single writes, or `None` if they are printed immediately.
@@ -23,13 +22,11 @@ pub(super) struct Batch {
 
 impl Batch {
     pub(super) async fn begin(context: &Context, client: &Client, planned: Vec<PlannedLicense>) -> Batch {
-        let is_dry_run = context.client.is_dry_run();
-        let mut batch =
-            Batch { client: client.clone(), is_dry_run, prediction: None, added: BTreeSet::new(), held_warnings: None };
+        let mut batch = Batch { client: client.clone(), prediction: None, added: BTreeSet::new(), held_warnings: None };
         if planned.len() < 2 {
             return batch;
         }
-        if is_dry_run {
+        if context.client.is_dry_run() {
             print::say("note: a dry run judges each license alone, without the others in this command");
             return batch;
         }
@@ -40,11 +37,7 @@ impl Batch {
     }
 
     /// Sends a request that installs a license. The caller must name the licenses that it replaces.
-    pub(super) async fn install(&mut self, mut request: Request) -> Result<Response<License>, ClientError> {
-        // Version 0.1 supports a dry run only through this parameter.
-        if self.is_dry_run {
-            request = request.query("dry_run", true);
-        }
+    pub(super) async fn install(&mut self, request: Request) -> Result<Response<License>, ClientError> {
         let (reply, texts) = self.client.send_for_warnings(request.query("shows_replaced", true)).await?;
         match &mut self.held_warnings {
             Some(held) => held.extend(texts),
@@ -57,7 +50,7 @@ impl Batch {
     }
 }
 
-/// Asks a node to judge licenses. An older node cannot, and any other problem is left for the writes to report.
+/// Asks a node to judge licenses. Any problem is left for the writes to report.
 pub(super) async fn predict(client: &Client, query: &LicenseWarningsQuery) -> Option<LicenseWarnings> {
     let request = Request::license_warnings(query).query("shows_replaced", true);
     client.send(request).await.and_then(|reply| reply.read()).ok()

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quartermaster_client::types::{License, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
@@ -72,9 +71,7 @@ impl Import {
         let mut items: Vec<Item> = skipped.into_iter().map(skip).collect();
         let mut plan = plan?;
         let choices = self.choices(&plan, &installed)?;
-        fail_with(
-            plan.decide(&choices, &installed, Rules::new(cluster.rules))?.into_iter().map(Failure::from).collect(),
-        )?;
+        fail_with(plan.decide(&choices, &installed)?.into_iter().map(Failure::from).collect())?;
 
         let algorithms = plan.changes().map(|step| step.unsigned().algorithm());
         let issuers = Issuer::load_all(&client, keys, algorithms.collect()).await?;
@@ -132,7 +129,6 @@ impl From<Obstacle> for Failure {
             ObstacleKind::TwoServers => format!("pass one of them, and {SOURCES_HINT}"),
             ObstacleKind::Contradiction => "pass only the newer one".to_owned(),
             ObstacleKind::Gap => "use --add to keep both".to_owned(),
-            ObstacleKind::OldCluster => "see the progress of the upgrade: quartermaster cluster upgrade".to_owned(),
             ObstacleKind::ProgramSeats => "ask the vendor for more seats, or choose another type name".to_owned(),
             ObstacleKind::OtherServer { id } => {
                 format!("add --instead-of {} to replace it, or {SOURCES_HINT}", short_id(&id))

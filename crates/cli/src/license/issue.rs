@@ -1,16 +1,11 @@
 //! `license issue`: signs and installs the operator's own licenses, with a key that is created on first use.
-//!
-//! How the old license goes away depends on the cluster's version. A current cluster removes it in the write that
-//! installs the new one. An older cluster does so only if both have the same series and key, and the new one has a
-//! higher issue number. Otherwise, a second write removes it.
 
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Cluster, License, Page, PlannedLicense, Refusal};
+use quartermaster_client::types::{Cluster, License, Page, PlannedLicense};
 use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::Outcome;
 use quartermaster_presentation::issuing::own::{Amount, Target, check_distinct, non_zero, parse_expiry, parse_seats};
@@ -86,13 +81,6 @@ struct Item {
     license: Value,
 }
 
-/// A signed license that is ready to be installed.
-struct SignedLicense<'a> {
-    planned: PlannedLicense,
-    /// The licenses that a second write must remove, because the cluster is too old to do so while it installs one.
-    to_remove: Vec<&'a License>,
-}
-
 impl Issue {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         if !self.import.from.is_empty() {
@@ -164,22 +152,11 @@ pub(super) fn print_items(context: &Context, output: &Value, items: &[impl Seria
     context.out.either(output, csv)
 }
 
-/// Signs the new license. If possible, it is the next issue in the series of a previous license, which the cluster
-/// then replaces atomically. A series belongs to one key, and clusters before 0.3 have no issue numbers.
-fn sign<'a>(target: &Target<'a>, issuer: &Issuer, cluster: &Cluster) -> Result<SignedLicense<'a>, Failure> {
-    let rules = Rules::new(cluster.rules);
-    let has_series = rules.has_extended_licenses();
+/// Signs the new license. If a previous license has the same key, it is the next issue in that license's series.
+fn sign(target: &Target<'_>, issuer: &Issuer, cluster: &Cluster) -> Result<PlannedLicense, Failure> {
     let key_id = issuer.public.id();
-    let predecessor = target.previous.iter().find(|license| has_series && license.key.as_deref() == Some(&key_id));
-    let mut planned = target.unsigned(predecessor.copied(), rules, cluster.time).sign(&issuer.key)?;
-    if rules.replaces_licenses() {
-        return Ok(SignedLicense { planned, to_remove: Vec::new() });
-    }
-
-    planned.instead_of.clear();
-    let is_superseded = |license: &License| predecessor.is_some_and(|predecessor| predecessor.id == license.id);
-    let to_remove = target.previous.iter().copied().filter(|license| !is_superseded(license)).collect();
-    Ok(SignedLicense { planned, to_remove })
+    let predecessor = target.previous.iter().find(|license| license.key.as_deref() == Some(&key_id));
+    Ok(target.unsigned(predecessor.copied(), cluster.time).sign(&issuer.key)?)
 }
 
 /// Installs the license and returns the node's response, which is null if a dry run cannot be sent.
@@ -187,10 +164,10 @@ async fn install(
     target: &Target<'_>,
     context: &Context,
     client: &Client,
-    signed: SignedLicense<'_>,
+    planned: PlannedLicense,
     issuer: &Issuer,
 ) -> Result<Value, Failure> {
-    let request = install_request(signed.planned.document.clone().into_bytes(), &signed.planned.instead_of);
+    let request = install_request(planned.document.clone().into_bytes(), &planned.instead_of);
     let mut summary = format!("{} as license {}", target.amount.describe(), plain(&target.amount.label()));
     if let Some(expires) = target.expires {
         summary += &format!(", valid until {expires}");
@@ -199,36 +176,20 @@ async fn install(
     if before > 0 {
         summary += &format!(", replacing {}", target.amount.describe_number(before));
     }
-    if !signed.to_remove.is_empty() {
-        warnings::warn(
-            "until the cluster is upgraded, the old and the new license briefly count together, so waiting jobs \
-             may get more seats than either allows",
-        );
-    }
 
     if context.client.is_dry_run() {
         // A node previews one write at a time, so its preview is only correct if no other write is needed.
-        let can_preview = issuer.was_trusted && signed.to_remove.is_empty();
-        let preview =
-            if can_preview { client.send(request.query("dry_run", true)).await?.json()? } else { Value::Null };
-        if !issuer.was_trusted {
-            issuer.warn_as_if_trusted(client, signed.planned).await;
-        }
+        let preview = if issuer.was_trusted {
+            client.send(request).await?.json()?
+        } else {
+            issuer.warn_as_if_trusted(client, planned).await;
+            Value::Null
+        };
         context.out.say(&format!("would issue {summary}"));
         return Ok(preview);
     }
 
-    // Installing before removing keeps seats and pools licensed throughout.
     let license = client.send(request).await?.json()?;
-    for old in signed.to_remove {
-        match client.remove_license(&old.id).await {
-            Err(error) if !matches!(error.refusal(), Some(Refusal::NoSuchLicense { .. })) => {
-                let hint = "the new license is installed but the old one still applies; run this command again";
-                return Err(Failure::from(error).hint(hint));
-            }
-            _ => {}
-        }
-    }
     context.out.say(&format!("issued {summary}"));
     Ok(license)
 }

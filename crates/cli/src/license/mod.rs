@@ -26,7 +26,6 @@ use quartermaster_client::{Client, Request, types};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::name::Map;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
 use quartermaster_core::signing::vendor::VendorLicense;
@@ -477,14 +476,8 @@ fn terms(license: &License) -> Vec<types::Term> {
     license.terms.iter().map(term).collect()
 }
 
-/// Resolves the values of `--instead-of`, and checks that the cluster can replace licenses.
+/// Resolves the values of `--instead-of`.
 async fn replaced_ids(client: &Client, names: Vec<String>) -> Result<Vec<String>, Failure> {
-    // An older node would only respond that the route does not exist.
-    if !names.is_empty() && client.cluster().await.is_ok_and(|cluster| !Rules::new(cluster.rules).replaces_licenses()) {
-        return Err(Failure::refused("replacing a license in one step requires a cluster upgrade")
-            .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
-    }
-
     let mut ids = Vec::new();
     for name in names {
         ids.push(labels::license(client, name).await?);
@@ -508,7 +501,7 @@ async fn replay_with(
     let client = context.client.connect()?;
     let document = files::read(file, MAX_DOCUMENT_BYTES)?;
     let request = if let [name] = instead_of.as_slice() {
-        // Unlike a real replacement, this also works on older nodes and for a license that starts later.
+        // Unlike a real replacement, this also works for a license that starts later.
         Request::install_license(document).query("instead_of", labels::license(&client, name.clone()).await?)
     } else {
         install_request(document, &replaced_ids(&client, instead_of).await?)

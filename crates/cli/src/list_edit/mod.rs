@@ -140,9 +140,6 @@ impl<'a> Editor<'a> {
         };
 
         self.etag = reply.json()?["etag"].as_str().map(str::to_owned);
-        if self.etag.is_none() && !self.mode.replaces() {
-            self.remark("until you run `quartermaster cluster upgrade`, this can undo a concurrent edit".to_owned());
-        }
         Ok(Some(reply.read()?))
     }
 

@@ -190,7 +190,7 @@ impl PoolCommand {
             PoolCommand::List { stack, search, selection } => {
                 warnings::unknown(&client, Object::Stack, stack.as_deref()).await;
                 let request = Request::pools().query("all", true).maybe("stack", stack);
-                let pools = search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?;
+                let pools = search.list(&client, request).await?;
                 let pools = selection.apply(pools);
                 let columns = if context.out.is_table() { table_columns(&pools) } else { COLUMNS.to_vec() };
                 context.out.if_empty("no pools found").list(&pools, &columns)
@@ -254,7 +254,7 @@ impl PoolCommand {
 /// Resolves the values of `--slave` to GUIDs.
 async fn resolve_slaves(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Failure> {
     let slaves = labels::slaves(client, list::all(names)).await?;
-    warnings::slave_names(client, &slaves).await;
+    warnings::slave_names(&slaves);
     Ok(slaves)
 }
 

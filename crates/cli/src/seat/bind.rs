@@ -186,10 +186,7 @@ pub(super) fn columns(context: &Context, page: &Value) -> Vec<Field> {
     let mut columns = with_fields(context, &TYPES, binding, free_index + 1);
 
     if context.out.is_table() {
-        // A table shows AVAILABLE instead of FREE, unless the node is older than 0.6 and does not report it.
-        if types.iter().any(|seat_type| seat_type.pointer(AVAILABLE).is_none()) {
-            return columns;
-        }
+        // A table shows AVAILABLE instead of FREE.
         columns.retain(|(_, at, _)| *at != pointer!(SeatType.free));
     }
     with_fields(context, &columns, &[("AVAILABLE", AVAILABLE, Kind::Plain)], free_index)

@@ -455,7 +455,7 @@ async fn borrow_failure(client: &Client, error: ClientError) -> Failure {
 
 async fn history(context: &Context, name: &str, period: &PeriodOptions) -> Result<(), Failure> {
     let client = context.client.connect()?;
-    let request = period.add_to(Request::seat_days(name), &client).await?;
+    let request = period.add_to(Request::seat_days(name));
     context.out.if_empty("no seat usage found in this period").list(&client.send(request).await?.json()?, &DAYS)
 }
 

@@ -13,7 +13,7 @@ use clap::Args;
 use quartermaster_client::types::{
     BorrowAnswer, BorrowProof, SEAT_PROOF_TITLE, SeatProof, SeatStatement, SignedClaims,
 };
-use quartermaster_client::{Client, ClientError, Expected, PROOF_BYTES, Program, Request};
+use quartermaster_client::{Client, Expected, PROOF_BYTES, Program, Request};
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::borrow_proof::{Borrowed, FORMAT};
@@ -168,11 +168,7 @@ pub(super) async fn save(
 
 /// Fetches the seat proof of a borrowed seat, and returns it if the seat counts against a site-bound license.
 async fn site_bound_proof(client: &Client, id: u64) -> Result<Option<Map<String, Value>>, Failure> {
-    let reply = match client.send(Request::seat_proof(id)).await {
-        // Nodes older than 0.3 have neither seat proofs nor site-bound licenses.
-        Err(ClientError::Refused { error, .. }) if error.code == "unknown_path" => return Ok(None),
-        reply => reply?,
-    };
+    let reply = client.send(Request::seat_proof(id)).await?;
     let proof: SeatProof = reply.read()?;
     let statement: SeatStatement =
         serde_json::from_str(proof.statement.trim_start_matches(SEAT_PROOF_TITLE)).map_err(invalid)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_client::types::{MovedSlaves, Slave, SlaveChanges};
+use quartermaster_client::types::{MovedSlaves, SlaveChanges};
 use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration;
@@ -131,7 +131,7 @@ impl SlaveCommand {
                     Some(limit) => request.query("limit", limit),
                     None => request.query("all", true),
                 };
-                let slaves = search.list(&client, request, |slave: &Slave| vec![&slave.slave, &slave.label]).await?;
+                let slaves = search.list(&client, request).await?;
                 context
                     .out
                     .if_empty("no slaves found")

@@ -133,10 +133,7 @@ impl SourceCommand {
         match self {
             SourceCommand::List { search } => {
                 let request = Request::sources().query("all", true);
-                context
-                    .out
-                    .if_empty("no sources found")
-                    .list(&search.list(&client()?, request, |source: &Source| vec![&source.name]).await?, &COLUMNS)
+                context.out.if_empty("no sources found").list(&search.list(&client()?, request).await?, &COLUMNS)
             }
             SourceCommand::Licenses => {
                 let request = Request::source_licenses().query("all", true);
@@ -159,7 +156,7 @@ impl SourceCommand {
             SourceCommand::History { name, meter, period } => {
                 let request = Request::source_days(&name).maybe("meter", meter);
                 let client = client()?;
-                let days = Response::<Page<SourceDay>>::to(period.add_to(request, &client).await?, &client).await?;
+                let days = Response::<Page<SourceDay>>::to(period.add_to(request), &client).await?;
                 if !context.out.is_table() {
                     return context.out.list(&days.json, &DAYS);
                 }

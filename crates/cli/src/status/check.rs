@@ -174,7 +174,7 @@ fn reason_to_ignore(item: &AttentionItem) -> Option<(&'static str, &str)> {
         return Some(("the team pauses", name));
     }
 
-    // Until its upgrade is finalized, a cluster cannot record that the drop is intended.
+    // An expiry that ends in a lockout cannot be accepted.
     let cannot_be_accepted = kinds::LICENSE_EXPIRING.includes(item) && !item.can_accept;
     cannot_be_accepted.then_some(("the drop is intended", name.get(..MIN_ID_CHARS)?))
 }
@@ -315,7 +315,7 @@ async fn ask(options: &ClientOptions) -> Result<Answer, Failure> {
     Ok(Answer { items, silent_slaves, stopped_slaves, now: cluster.time, has_newer_node: has_newer_node(&cluster) })
 }
 
-/// Counts the silent slaves, which the attention items do not for long silences. A node before 0.11 ignores `for_ms`.
+/// Counts the silent slaves, which the attention items do not for long silences.
 async fn count_silent(client: &Client, for_ms: Option<u64>) -> Result<Option<u64>, Failure> {
     // A filtered list has a total only if it is sorted.
     let request = Request::slaves().query("state", "silent").query("sort", "last_report").query("limit", 1);

@@ -65,7 +65,7 @@ const MAX_MESSAGES: usize = 6;
 /// Maximum number of lines about the use of licenses, unless `--all` is given.
 const MAX_USE_LINES: usize = 8;
 
-/// The responses that `status` shows. One is `None` if the node rejects the request or is too old to support it.
+/// The responses that `status` shows. One is `None` if the node rejects the request.
 struct Overview {
     cluster: Response<Cluster>,
     stacks: Option<Response<Page<Stack>>>,
@@ -82,11 +82,12 @@ impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, cluster) = best_informed(&context.client.connect()?).await?;
         let worst_messages = Request::messages().query("sort", "severity").query("limit", MAX_MESSAGES);
+        let fullest_meters = Request::sources().query("fullest_meter", true).query("all", true);
         let is_for_people = !context.out.is_json();
         let overview = Overview {
             stacks: part(&client, Request::stacks().query("all", true)).await?,
             license_use: part(&client, Request::license_use()).await?,
-            sources: if self.all { fullest_meters(&client).await? } else { None },
+            sources: if self.all { part(&client, fullest_meters).await? } else { None },
             identity: part(&client, Request::whoami()).await?,
             messages: part(&client, worst_messages.query("plain", is_for_people)).await?,
             // No reports arrive without a leader, so a forecast would be misleading.
@@ -112,20 +113,9 @@ impl Status {
     }
 }
 
-/// Returns the request for the attention items. Nodes before version 0.9 ignore `per_kind`, and always summarize all but
-/// three items of each kind.
+/// Returns the request for the attention items.
 pub(super) fn attention_request(lists_all: bool) -> Request {
     if lists_all { Request::attention().query("per_kind", MAX_PER_KIND) } else { Request::attention() }
-}
-
-/// Requests the sources, each with only its fullest meter. Returns `None` if the node cannot select that meter.
-async fn fullest_meters(client: &Client) -> Result<Option<Response<Page<Source>>>, Failure> {
-    let request = Request::sources().query("fullest_meter", true).query("all", true);
-    let sources = part::<Page<Source>>(client, request).await?;
-
-    // Nodes before version 0.9 ignore the parameter, and return all meters with values of any age.
-    let is_selected = |source: &Source| source.licenses.is_empty() && source.meters.len() <= 1;
-    Ok(sources.filter(|sources| sources.items.iter().all(is_selected)))
 }
 
 /// Fails with the cluster's worst problem, if it has any.
@@ -386,7 +376,6 @@ mod tests {
         let line = |last, last_good| {
             backup(&Cluster { backups: Some(Backups { last, last_good, ..Backups::default() }), ..Cluster::default() })
         };
-        assert_eq!(backup(&Cluster::default()), None, "version 0.1 does not report backups");
         assert_eq!(line(None, None).unwrap(), "none");
         let good = Some(Backup { seq: 7, ended: "2026-12-21T22:15:10.218Z".parse().unwrap(), ..Backup::default() });
         assert_eq!(line(good.clone(), good.clone()).unwrap(), "2026-12-21T22:15:10.218Z, up to record 7");

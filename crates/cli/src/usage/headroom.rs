@@ -1,7 +1,6 @@
 //! `usage headroom`: the pools that a reporter's usage is counted in, and how much of their quota is left.
 
 use clap::Args;
-use quartermaster_client::ClientError;
 use quartermaster_client::types::Headroom;
 use serde_json::{Value, json};
 
@@ -30,12 +29,7 @@ const COLUMNS: [Field; 8] = [
 impl HeadroomArgs {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let slaves = list::all(self.slaves);
-        let headroom = match context.client.connect()?.headroom(&slaves).await {
-            Err(ClientError::Refused { status: 404, .. }) => {
-                return Err(Failure::refused("this node's version does not report headroom").hint("upgrade the node"));
-            }
-            response => response?,
-        };
+        let headroom = context.client.connect()?.headroom(&slaves).await?;
 
         let mut rows: Vec<Value> =
             headroom.slaves.iter().map(|(name, pool)| row(&headroom, name, pool.as_ref())).collect();

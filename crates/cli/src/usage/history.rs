@@ -8,8 +8,7 @@ use clap::{Args, ValueEnum};
 use quartermaster_client::types::{
     Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow, days_text, unadjusted_note,
 };
-use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::rules::Rules;
+use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::{name, pointer};
 use serde_json::{Value, json};
 
@@ -84,23 +83,9 @@ const TOP: [Field; 8] = [
 ];
 
 impl Grouping {
-    async fn add_to(self, request: Request, client: &Client) -> Result<Request, Failure> {
-        // An older node would ignore the pool and return the usage of all pools.
-        if self.pool.is_some() && !counts_usage_by_pool(client).await? {
-            return Err(Failure::refused("--pool requires a cluster upgraded to rules version 7")
-                .hint("see quartermaster cluster upgrade"));
-        }
+    fn add_to(self, request: Request) -> Request {
         let by = self.by.to_possible_value();
-        Ok(request.maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool))
-    }
-}
-
-/// Returns true if the cluster is new enough to filter usage by pool. A caller who may not view its version can only be
-/// reading usage as the owner of a pool, and every cluster that has pool owners also has the filter.
-async fn counts_usage_by_pool(client: &Client) -> Result<bool, Failure> {
-    match client.cluster().await {
-        Err(ClientError::Refused { status: 403, .. }) => Ok(true),
-        cluster => Ok(Rules::new(cluster?.rules).counts_usage_by_pool()),
+        request.maybe("by", by.as_ref().map(|by| by.get_name())).maybe("pool", self.pool)
     }
 }
 
@@ -116,7 +101,7 @@ impl History {
 
     /// Shows the largest consumers of one day.
     async fn show_top(self, client: &Client, out: Output, limit: u64) -> Result<(), Failure> {
-        let request = self.grouping.add_to(Request::usage_top(), client).await?;
+        let request = self.grouping.add_to(Request::usage_top());
         let request = request.maybe("day", self.period.to).query("limit", limit);
         let top = Response::<UsageTop>::to(request, client).await?;
 
@@ -139,8 +124,8 @@ impl History {
 
     /// Shows the usage of each day in the period.
     async fn show_days(self, client: &Client, out: Output) -> Result<(), Failure> {
-        let request = self.grouping.add_to(Request::usage_days(), client).await?;
-        let request = self.period.add_to(request, client).await?;
+        let request = self.grouping.add_to(Request::usage_days());
+        let request = self.period.add_to(request);
         let history = Response::<UsageHistory>::to(request, client).await?;
 
         if self.period.has_start() {
@@ -169,7 +154,7 @@ impl Changes {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         let out = context.out.if_empty("no usage found");
-        let request = self.grouping.add_to(Request::usage_changes(), &client).await?.maybe("day", self.day);
+        let request = self.grouping.add_to(Request::usage_changes()).maybe("day", self.day);
         let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
 
         out.say(&format!("{} compared with {}", changes.day, changes.against));

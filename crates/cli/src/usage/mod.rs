@@ -240,11 +240,7 @@ impl ReportArgs {
 async fn report_late(client: &Client, reports: &[Report]) -> Result<Acknowledged, ClientError> {
     // An earlier run may have sent the same reports, so there is no time at which they are known to have been unsent.
     let backlog: Vec<_> = reports.iter().map(|report| BacklogReport::new(report.clone(), None)).collect();
-    match client.report_late(&backlog).await {
-        // An older cluster can still count the recent reports.
-        Err(error) if matches!(error.node_status(), Some(404 | 409)) => client.report(reports).await,
-        response => response,
-    }
+    client.report_late(&backlog).await
 }
 
 /// Fails if any report was refused. The error repeats the reasons, because a cron job usually discards standard output.
@@ -256,7 +252,7 @@ fn check_results(results: &[ReportResult], late: bool) -> Result<(), Failure> {
 
     let reasons: BTreeSet<&str> = refused.iter().filter_map(|result| result.reason.as_deref()).collect();
     let hint = reasons.iter().find_map(|reason| match *reason {
-        "too_old" if late => Some("check the date; the cluster must have that day, and rules version 10 or later"),
+        "too_old" if late => Some("check the date; the cluster must have that day"),
         "too_old" => Some("the day is final; if the date is right, add --late to count the usage in its statement"),
         "time_required" => Some(
             "a report ID needs a --time within an hour of now; for older usage that was never counted, use --sequence",

@@ -132,12 +132,6 @@ impl Client {
         search::request_cluster_id(&self.only(node).ok()?).await.ok()
     }
 
-    /// Learns the members that a configured node has named in some other way than with the header.
-    #[doc(hidden)]
-    pub fn learn_members(&self, cluster_id: &str, nodes: &[String]) {
-        self.learn(cluster_id, nodes, Responder::Configured);
-    }
-
     /// Updates the list of members from a response.
     pub(crate) fn learn_from_headers(&self, headers: &HeaderMap, responder: Responder) {
         if self.inner.discovery.is_some()

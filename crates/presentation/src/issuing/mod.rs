@@ -63,7 +63,6 @@ pub enum ObstacleKind {
     Contradiction,
     /// A license that has not begun would replace a valid one.
     Gap,
-    OldCluster,
     /// A vendor licenses the seat type for its own program.
     ProgramSeats,
     /// The license may belong to another server. [`Choices::instead_of`] replaces it anyway.

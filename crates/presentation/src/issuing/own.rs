@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::name::is_name;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::signing::claims::{Bound, ClaimsFile, parse_time};
 use quartermaster_types::api::{License, LicenseState, Term, Timestamp};
@@ -149,7 +148,7 @@ impl<'a> Target<'a> {
 
     /// Returns the new license, as the next issue in the series of `predecessor` if there is one. `starts` must be the
     /// cluster's time, because another clock may be ahead, and the license has to be valid immediately.
-    pub fn unsigned(&self, predecessor: Option<&License>, rules: Rules, starts: Timestamp) -> UnsignedLicense {
+    pub fn unsigned(&self, predecessor: Option<&License>, starts: Timestamp) -> UnsignedLicense {
         // The API's field `issue` is the id of the series, whereas the claim `issue` below is the number within it.
         let series = predecessor.map_or_else(|| uuid::Uuid::new_v4().to_string(), |license| license.issue.clone());
 
@@ -161,9 +160,7 @@ impl<'a> Target<'a> {
         if let Some(expires) = self.expires {
             claims.insert("expires".to_owned(), expires.to_string().into());
         }
-        if rules.has_extended_licenses() {
-            claims.insert("issue".to_owned(), (predecessor.map_or(0, issue_number) + 1).into());
-        }
+        claims.insert("issue".to_owned(), (predecessor.map_or(0, issue_number) + 1).into());
         match &self.amount {
             Amount::Quota(bytes) => claims.insert("quota".to_owned(), (*bytes).into()),
             Amount::Seats(name, count) => claims.insert("seats".to_owned(), json!([{ "type": name, "count": count }])),

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::vendor::product;
@@ -185,12 +184,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Applies the user's choices, and returns the obstacles that remain. The plan can be carried out if there are none.
-    pub fn decide(
-        &mut self,
-        choices: &Choices,
-        installed: &[License],
-        rules: Rules,
-    ) -> Result<Vec<Obstacle>, Obstacle> {
+    pub fn decide(&mut self, choices: &Choices, installed: &[License]) -> Result<Vec<Obstacle>, Obstacle> {
         for id in &choices.instead_of {
             self.replace(id)?;
         }
@@ -219,7 +213,7 @@ impl<'a> Plan<'a> {
                 obstacles.extend(doubles.next().map(|other| possible_double(original, other)));
             }
 
-            obstacles.extend(step.replaced.iter().filter_map(|old| check_replacement(original, new, old, rules).err()));
+            obstacles.extend(step.replaced.iter().filter_map(|old| gap(original, new, old)));
             if let Some(Term::Seats { seats, .. }) = new.terms.first() {
                 obstacles.extend(check_not_for_program(seats, installed).err());
             }
@@ -320,17 +314,13 @@ fn possible_double(original: &Original, other: &License) -> Obstacle {
     Obstacle::new(ObstacleKind::PossibleDouble { id: other.id.clone(), can_replace_now }, message)
 }
 
-fn check_replacement(original: &Original, new: &License, old: &License, rules: Rules) -> Result<(), Obstacle> {
-    let message = format!("{} cannot replace {}", original.describe(), name_and_id(old));
-    if leaves_gap(new, old) {
-        return Err(Obstacle::new(ObstacleKind::Gap, format!("{message} before it has begun")));
+/// Returns an obstacle if there would be a time without a license.
+fn gap(original: &Original, new: &License, old: &License) -> Option<Obstacle> {
+    if !leaves_gap(new, old) {
+        return None;
     }
-
-    let is_inactive = new.id == old.id || new.state == LicenseState::NotYetValid;
-    if !rules.replaces_licenses() || (is_inactive && !rules.replaces_inactive_licenses()) {
-        return Err(Obstacle::new(ObstacleKind::OldCluster, format!("{message} until the cluster is upgraded")));
-    }
-    Ok(())
+    let message = format!("{} cannot replace {} before it has begun", original.describe(), name_and_id(old));
+    Some(Obstacle::new(ObstacleKind::Gap, message))
 }
 
 /// Returns what a license adds to Splunk's main stack now.

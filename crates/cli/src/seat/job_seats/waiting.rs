@@ -30,7 +30,7 @@ pub(super) enum Status {
     Next,
     /// A free seat would not start it. It waits at this position, in a cluster that keeps the places of unused seats.
     Queued(u64),
-    /// It waits in the queue of an older cluster, for a limit, or for the cluster itself.
+    /// It waits for a limit, or for the cluster itself.
     Delayed,
     /// It has succeeded or failed.
     Done,

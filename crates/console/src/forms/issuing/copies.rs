@@ -1,6 +1,5 @@
 //! Plans the copies of vendors' licenses, and turns the plan's open decisions into questions.
 
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::{
     Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, name_and_id,
@@ -40,7 +39,6 @@ pub(super) struct Import {
     pub(super) inputs: Vec<Input>,
     pub(super) installed: Vec<License>,
     pub(super) now: Timestamp,
-    pub(super) rules: Rules,
     /// The id of the license that the form itself renews, or replaces.
     pub(super) renewed: Option<String>,
     pub(super) replaced: Option<String>,
@@ -58,7 +56,7 @@ impl Import {
             let mut skipped = Vec::new();
             let mut plan = Plan::new(&self.inputs, &self.installed, Moment(self.now.millis()), &mut skipped)?;
             let applied = choices.clone();
-            for obstacle in plan.decide(&applied, &self.installed, self.rules)? {
+            for obstacle in plan.decide(&applied, &self.installed)? {
                 let question = Question::new(obstacle, values)?;
                 if questions.iter().all(|earlier| earlier.license != question.license) {
                     question.apply(&mut choices);

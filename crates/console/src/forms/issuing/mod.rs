@@ -40,19 +40,18 @@ pub(super) enum Purpose {
 /// Plans the form's input. Returns `None` if the node has nothing to sign for this file.
 async fn propose(visit: &Visit, action: &Action, purpose: Purpose, values: &mut Values) -> Result<Option<Proposal>> {
     let now = visit.clock.now;
-    let rules = visit.rules;
 
     let proposal = if purpose == Purpose::Issue {
         let order = own::Order::parse(action, values)?;
         let installed = licenses::installed(visit).await?;
-        blocking(move || order.propose(&installed, now, rules)).await?
+        blocking(move || order.propose(&installed, now)).await?
     } else {
         let Some(inputs) = upload::read(visit, values).await? else { return Ok(None) };
         let installed = licenses::installed(visit).await?;
         let renewed = (purpose == Purpose::Renew).then(|| visit.param("name").to_owned());
         let replaced = (purpose == Purpose::Replace).then(|| visit.param("name").to_owned());
         let answers = values.clone();
-        blocking(move || copies::Import { inputs, installed, now, rules, renewed, replaced }.propose(&answers)).await?
+        blocking(move || copies::Import { inputs, installed, now, renewed, replaced }.propose(&answers)).await?
     };
 
     if proposal.changes.len() > MAX_CHANGES {
@@ -98,7 +97,6 @@ impl From<Obstacle> for Problem {
             ObstacleKind::NoSuccessor { .. } | ObstacleKind::Gap => "to keep both licenses, use Install or Renew",
             ObstacleKind::TwoServers => "upload one, and monitor the other server as a source (docs/guides/sources.md)",
             ObstacleKind::Contradiction => "upload only the newer one",
-            ObstacleKind::OldCluster => "the Cluster screen shows the progress of the upgrade",
             ObstacleKind::ProgramSeats => "ask the vendor for more seats, or choose another type name",
             ObstacleKind::InvalidTerms
             | ObstacleKind::OtherServer { .. }

@@ -1,6 +1,5 @@
 //! Plans the form for the site's own quota or seats.
 
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::own::{Amount, Target, check_distinct, non_zero, parse_expiry, parse_seats};
 use quartermaster_types::api::{License, Timestamp};
@@ -55,7 +54,7 @@ impl Order {
         Ok(())
     }
 
-    pub(super) fn propose(self, installed: &[License], now: Timestamp, rules: Rules) -> Result<Proposal> {
+    pub(super) fn propose(self, installed: &[License], now: Timestamp) -> Result<Proposal> {
         let mut proposal = Proposal::default();
         for amount in self.amounts {
             let target = Target::new(amount, self.expires, installed)?;
@@ -64,7 +63,7 @@ impl Order {
                 row.license = Some(current.clone());
             } else {
                 // A series belongs to one key, and the console never uses a key again.
-                let unsigned = target.unsigned(None, rules, now);
+                let unsigned = target.unsigned(None, now);
                 row.license = Some(unsigned.preview()?);
                 row.set_replaced(&target.previous);
                 let terms = format!("{} {:?}", target.amount.number(), target.expires);
