@@ -85,14 +85,8 @@ impl IdToken {
         request.username.clone_from(&self.user);
         request.seat_types.clone_from(&self.seat_types);
 
-        let client = client.for_login_requests(Credential::None);
-        let mut delivered = client.sign_in(&request).await;
-        // Nodes of version 0.4 reject the unknown field `seat_types`, so retry without it.
-        if delivered.as_ref().is_err_and(|error| error.node_status() == Some(400)) && !request.seat_types.is_empty() {
-            request.seat_types.clear();
-            delivered = client.sign_in(&request).await;
-        }
-        let token = Secret::new(&delivered?.reply.read::<LoginAnswer>()?.token);
+        let delivered = client.for_login_requests(Credential::None).sign_in(&request).await?;
+        let token = Secret::new(&delivered.reply.read::<LoginAnswer>()?.token);
         Ok((login.insert(token).clone(), true))
     }
 

@@ -23,14 +23,12 @@ pub struct Journal {
 
 #[derive(Deserialize)]
 struct Page {
-    /// Not sent by older nodes.
-    #[serde(default)]
-    cluster_id: Option<String>,
+    cluster_id: String,
     records: Vec<Value>,
     next: u64,
-    /// The earliest position that a backward search reached. Version 0.1 cannot search backwards and omits it.
+    /// The earliest position that a backward search reached. Only such a search has it.
     #[serde(default)]
-    previous: Option<u64>,
+    previous: u64,
 }
 
 /// The result of a search for the newest records.
@@ -102,13 +100,7 @@ impl Journal {
 
             let request = Request::journal().query("before", searched_to).query("limit", count - found.len());
             let mut page = self.fetch(request).await?;
-            let Some(previous) = page.previous else {
-                let reason =
-                    "this node's version cannot search the journal backwards; specify a start position".to_owned();
-                return Err(ClientError::Config(reason));
-            };
-
-            searched_to = previous;
+            searched_to = page.previous;
             // The search runs backwards, so each page goes before the records that were found so far.
             page.records.append(&mut found);
             found = page.records;
@@ -121,18 +113,7 @@ impl Journal {
     async fn fetch(&mut self, request: Request) -> Result<Page, ClientError> {
         let request = self.filter.iter().fold(request, |request, (field, value)| request.query(field, value));
         let page: Page = self.client.send(request.maybe("cluster", self.cluster.as_ref())).await?.read()?;
-
-        // A node that sends no cluster id is too old for these filters, and has ignored them.
-        let needs_newer_node = |field: &&String| matches!(field.as_str(), "object" | "audit" | "from" | "to");
-        if page.cluster_id.is_none()
-            && let Some(field) = self.filter.iter().map(|(field, _)| field).find(needs_newer_node)
-        {
-            return Err(ClientError::Config(format!("this node's version cannot filter the journal by `{field}`")));
-        }
-
-        if self.cluster.is_none() {
-            self.cluster.clone_from(&page.cluster_id);
-        }
+        self.cluster.get_or_insert_with(|| page.cluster_id.clone());
         Ok(page)
     }
 

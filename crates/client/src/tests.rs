@@ -335,14 +335,6 @@ async fn typed_writes_carry_a_reason_and_an_idempotency_key_and_can_be_dry_runs(
     assert!(requests[0].header("idempotency-key").is_some());
 }
 
-#[test]
-fn a_borrow_response_from_before_0_3_is_accepted() {
-    let body = r#"{"seat":7,"state":"borrowed","type":"sim","user":"ann","address":"127.0.0.1","client":"","workers":0,
-        "since":"2026-11-22T05:00:00.000Z","ends":"2026-11-23T05:00:00.000Z","proof":null}"#;
-    let borrow: types::BorrowAnswer = serde_json::from_str(body).expect("`shortened` is optional");
-    assert_eq!((borrow.seat.seat, borrow.shortened), (7, false));
-}
-
 #[tokio::test]
 async fn reports_make_way_when_a_node_closes_connections_before_the_handshake() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -12,7 +12,6 @@ use quartermaster_client::{Client, ClientError};
 use tokio::time::timeout;
 
 use super::{Agent, with_lock};
-use crate::budget::is_unsupported;
 use crate::error::AgentError;
 use crate::machine::now_ms;
 use crate::meter::Meter;
@@ -55,10 +54,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     async fn ask_about_late_usage(&self) -> Result<Result<(), ClientError>, AgentError> {
         let headroom = match self.connection.lock().await.headroom(&[]).await {
-            Ok(headroom) => Some(headroom),
-            Err(error) if is_unsupported(&error) => None,
+            Ok(headroom) => headroom,
             Err(error) => return Ok(Err(error)),
         };
-        with_lock(&self.meter, move |meter| meter.backlog.set_answer(headroom.as_ref(), now_ms())).await.map(Ok)
+        with_lock(&self.meter, move |meter| meter.backlog.set_answer(&headroom, now_ms())).await.map(Ok)
     }
 }

@@ -51,7 +51,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             sleep(TICK).await;
             let check_in = self.condition().await?;
             let is_up_to_date = last_sent.as_ref() == Some(&check_in) && Instant::now() < due_at;
-            if is_up_to_date || !self.can_check_in().await? {
+            if is_up_to_date {
                 continue;
             }
 
@@ -70,7 +70,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Checks in before the agent exits. An ephemeral agent asks to be forgotten.
     pub(super) async fn last_check_in(&self) -> Result<(), AgentError> {
-        if !self.checks_in() || !self.can_check_in().await? {
+        if !self.checks_in() {
             return Ok(());
         }
 
@@ -99,10 +99,5 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             gates,
             ..self.identity.clone()
         })
-    }
-
-    /// Returns true if the cluster is known to accept check-ins.
-    async fn can_check_in(&self) -> Result<bool, AgentError> {
-        with_lock(&self.meter, |meter| meter.can_check_in).await
     }
 }

@@ -127,8 +127,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         Ok(())
     }
 
-    /// Asks which idle indexers the cluster has forgotten. If it does not respond in time, or is too old, the previous
-    /// answer stays in effect.
+    /// Asks which idle indexers the cluster has forgotten. If it does not respond in time, the previous answer stays in
+    /// effect.
     pub(super) async fn ask_for_forgotten_indexers(&self) -> Result<(), AgentError> {
         let idle = with_lock(&self.meter, |meter| meter.idle_indexers()).await?;
         let mut forgotten = BTreeSet::new();
@@ -151,7 +151,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         Ok(())
     }
 
-    /// Returns `None` if the cluster does not respond in time, or is too old.
+    /// Returns `None` if the cluster does not respond in time.
     async fn ask_for_identity(&self, host: Option<&str>) -> Result<Option<SlaveIdentity>, AgentError> {
         let slave = with_lock(&self.meter, |meter| meter.state().slave.clone()).await?;
         let response = timeout(MAX_ANSWER_WAIT, self.connection.lock().await.identity(&slave, host)).await;

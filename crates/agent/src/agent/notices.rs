@@ -1,13 +1,12 @@
 //! Sends the agent's notices. A notice that no longer applies is sent again as withdrawn.
 //!
-//! A failure never stops the agent, because a cluster only accepts notices once it has been upgraded to rules version
-//! 11.
+//! A failure never stops the agent.
 
 use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::accounting::notice::MAX_NOTICES_PER_REQUEST;
-use quartermaster_types::api::{NoticeReport, SlaveNotice, UNMATCHED_WATCHES_SUBJECT};
+use quartermaster_types::api::{NoticeReport, SlaveNotice};
 use tokio::time::{sleep, timeout};
 
 use super::{Agent, with_lock};
@@ -18,7 +17,7 @@ use crate::machine::now_ms;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The delay after a request that got no response from a node.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-/// The delay after the cluster has refused a request, for example because its upgrade has not been finalized.
+/// The delay after the cluster has refused a request.
 const REFUSED_DELAY: Duration = Duration::from_mins(10);
 /// Maximum time that `--once` spends on notices. Any that remain are sent by the next run.
 const ONCE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,19 +61,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         Ok(None)
     }
 
-    /// Sends one request. An older cluster would raise an alert for watches that match no file, so it does not get that
-    /// notice. The notice is repeated regularly, and therefore arrives once the cluster has been upgraded.
-    async fn report_notices(&self, mut notices: Vec<SlaveNotice>) -> Result<(), ClientError> {
-        let mut connection = self.connection.lock().await;
-        let needs_support = |notice: &SlaveNotice| notice.subject == UNMATCHED_WATCHES_SUBJECT && !notice.withdrawn;
-        if notices.iter().any(needs_support) && !connection.headroom(&[]).await?.tracks_unmatched_watches {
-            notices.retain(|notice| !needs_support(notice));
-        }
-        if notices.is_empty() {
-            return Ok(());
-        }
-
-        let receipt = connection.report_notices(&NoticeReport { notices }).await?;
+    /// Sends one request.
+    async fn report_notices(&self, notices: Vec<SlaveNotice>) -> Result<(), ClientError> {
+        let receipt = self.connection.lock().await.report_notices(&NoticeReport { notices }).await?;
         if !receipt.denied.is_empty() {
             tracing::warn!(slaves = ?receipt.denied, "this user may not send notices for these slaves");
         }
@@ -82,7 +71,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     }
 }
 
-/// Warns only if the account has reached its limit. An outage is logged by the reports, and an older cluster is not a fault.
+/// Warns only if the account has reached its limit. An outage is logged by the reports.
 fn log_failure(error: &ClientError) {
     if matches!(error, ClientError::Refused { error, .. } if error.code == "too_many") {
         tracing::warn!(%error, "the cluster has refused notices about missing data; will retry");

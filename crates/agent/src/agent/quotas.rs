@@ -13,8 +13,8 @@ use quartermaster_types::api::Headroom;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Agent, with_lock};
+use crate::budget::command;
 use crate::budget::record::Entries;
-use crate::budget::{command, is_unsupported};
 use crate::config::gate::GateConfig;
 use crate::error::AgentError;
 use crate::machine::now_ms;
@@ -22,8 +22,8 @@ use crate::meter::Meter;
 
 /// Minimum interval between checks for an agent without a gate.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Interval between such checks if the cluster's version has no headroom route. It also caps `Retry-After`.
-const UNSUPPORTED_CHECK_INTERVAL: Duration = Duration::from_mins(10);
+/// Maximum time for which `Retry-After` delays a check.
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(10);
 /// Interval at which the file and the command catch up with the states. The wall clock is polled because it may jump.
 const TICK: Duration = Duration::from_millis(500);
 /// The delay before a failed command is retried doubles from the first value to the second.
@@ -44,14 +44,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Checks the quotas after each report, or periodically if the agent has counters.
     async fn check_loop_without_gate(&self) -> Result<(), AgentError> {
         loop {
-            // An agent with Prometheus counters does not wait for a report. If its scrapes fail, it has no usage to
-            // report, and can only describe the failure in a check-in, its health message. It needs the headroom to
-            // learn whether the cluster supports check-ins.
+            // An agent with Prometheus counters does not wait for a report. It may have no usage to report, but its
+            // check-in should still say if the account cannot report for its slaves.
             if self.counters.is_empty() {
                 self.reported.notified().await;
             }
-            let is_old_cluster = self.check_quotas().await?.as_ref().is_some_and(is_unsupported);
-            sleep(if is_old_cluster { UNSUPPORTED_CHECK_INTERVAL } else { MIN_CHECK_INTERVAL }).await;
+            self.check_quotas().await?;
+            sleep(MIN_CHECK_INTERVAL).await;
         }
     }
 
@@ -79,7 +78,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         loop {
             let began = Instant::now();
             let retry_after = self.check_quotas().await?.and_then(|error| error.retry_after()).unwrap_or_default();
-            sleep_until(began + gate.check_interval.max(retry_after.min(UNSUPPORTED_CHECK_INTERVAL))).await;
+            sleep_until(began + gate.check_interval.max(retry_after.min(MAX_RETRY_DELAY))).await;
         }
     }
 
@@ -89,7 +88,6 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let mut response = self.headroom(pending.clone(), Vec::new()).await?;
         if let Ok(headroom) = response.clone() {
             let learn = move |meter: &mut Meter| {
-                meter.can_check_in = headroom.tracks_agents;
                 meter.backlog.learn_zone(&headroom);
                 headroom
             };

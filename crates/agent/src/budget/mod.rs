@@ -183,11 +183,7 @@ impl Budget {
 
     /// Records that the cluster did not provide the pools' usage. The last states remain until the day ends.
     pub(crate) fn check_failed(&mut self, error: &ClientError) {
-        self.set_check_problem(Some(if is_unsupported(error) {
-            "the cluster does not provide quotas to agents: upgrade all nodes to version 0.4 or newer".to_owned()
-        } else {
-            error.to_string()
-        }));
+        self.set_check_problem(Some(error.to_string()));
         self.save();
     }
 
@@ -282,7 +278,7 @@ impl Budget {
 
     fn state_of(&self, headroom: &Headroom, name: &str) -> GateState {
         let known = self.gate.as_ref().zip(headroom.pools.get(name));
-        known.map_or(GateState::Open, |(gate, pool)| GateState::of(name, pool, gate.thresholds))
+        known.map_or(GateState::Open, |(gate, pool)| GateState::of(pool, gate.thresholds))
     }
 
     /// Returns true if a slave's unreported bytes may change the state of its gate.
@@ -294,7 +290,7 @@ impl Budget {
         pending.iter().filter(|(_, bytes)| **bytes > 0).any(|(slave, bytes)| {
             let Some(Some(name)) = headroom.slaves.get(slave) else { return false };
             let Some(pool) = headroom.pools.get(name) else { return false };
-            let Some(budget) = record::budget(name, pool) else { return false };
+            let Some(budget) = record::budget(pool) else { return false };
             match self.state_of(headroom, name) {
                 GateState::Open => *bytes >= budget / BURST_DIVISOR,
                 GateState::Near => true,
@@ -352,9 +348,4 @@ impl Budget {
             Err(error) => tracing::debug!(%error, "cannot save the quotas"),
         }
     }
-}
-
-/// Returns true if the node is too old to have the headroom route.
-pub(crate) const fn is_unsupported(error: &ClientError) -> bool {
-    matches!(error.node_status(), Some(404 | 405))
 }

@@ -112,11 +112,11 @@ impl Backlog {
         }
     }
 
-    /// Records the answer for the next request. `headroom` is `None` if the node is too old to have that route.
-    pub(crate) fn set_answer(&mut self, headroom: Option<&Headroom>, now_ms: u64) {
+    /// Records the answer for the next request.
+    pub(crate) fn set_answer(&mut self, headroom: &Headroom, now_ms: u64) {
         self.has_unexpected_refusal = false;
         self.answer = LateUsage::Unavailable;
-        let Some(Headroom { late_usage: Some(terms), now, .. }) = headroom else { return };
+        let Headroom { late_usage: Some(terms), now, .. } = headroom else { return };
 
         if now.millis().saturating_sub(now_ms) > MAX_CLOCK_LAG_MS {
             tracing::warn!(cluster_time = %now, "this machine's clock is more than a day behind; usage cannot be dated");

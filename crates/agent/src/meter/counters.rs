@@ -139,8 +139,7 @@ impl Meter {
     ) -> Result<(), AgentError> {
         self.note_failure(counter, cause, now_ms);
 
-        // An older cluster cannot be told about the failure, and only notices slaves that fall silent. Clearing
-        // `slaves` stops the empty reports that would make this counter's teams look alive.
+        // A failing counter exposes no teams, so that no empty report makes them look alive.
         if let Some(latest) = self.scrapes.get_mut(&counter.key) {
             latest.slaves.clear();
         }

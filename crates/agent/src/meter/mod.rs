@@ -97,8 +97,6 @@ pub(crate) struct Meter {
     metrics: BTreeSet<String>,
     /// The time at which each team last had usage, or at which this process first saw it.
     active_ms: BTreeMap<String, u64>,
-    /// True if the cluster is known to accept check-ins, in which an agent reports its own health.
-    pub(crate) can_check_in: bool,
     /// True if the agent reports for itself, and not only for teams or for the indexers in usage logs.
     pub(crate) is_slave: bool,
     /// True while measuring is paused because the spool is full.
@@ -132,7 +130,6 @@ impl Meter {
             scrapes: BTreeMap::new(),
             metrics: BTreeSet::new(),
             active_ms: BTreeMap::new(),
-            can_check_in: false,
             full: false,
             has_unsaved_scan: false,
         }

@@ -60,13 +60,7 @@ impl Meter {
         }
         settled.sort_unstable();
 
-        // An older cluster, which does not accept check-ins, expects empty reports from idle teams. They are then only
-        // forgotten if there are too many.
-        let recent_count = if self.can_check_in {
-            settled.partition_point(|(idle_ms, _)| *idle_ms <= MAX_IDLE_MS)
-        } else {
-            settled.len()
-        };
+        let recent_count = settled.partition_point(|(idle_ms, _)| *idle_ms <= MAX_IDLE_MS);
         let forgotten = settled.drain(recent_count.min(MAX_TEAMS)..);
         let steps = forgotten.map(|(_, name)| Step::ForgottenSlave(name.clone())).collect();
         self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
@@ -83,7 +77,7 @@ impl Meter {
         let mut due = BTreeSet::new();
         if heartbeat {
             for (name, slave) in self.exposed_teams().filter_map(|name| others.get_key_value(name)) {
-                if !self.can_check_in || !is_transient(slave) {
+                if !is_transient(slave) {
                     due.insert(name);
                 }
             }

@@ -199,8 +199,7 @@ impl Reader {
             }
         }
 
-        // The cluster takes a complete reading without a verdict to have an empty one. An empty verdict is therefore
-        // left out, because older nodes reject the field and would need a second request.
+        // The cluster takes a complete reading without a verdict to have an empty one, so an empty verdict is left out.
         let is_implied = partial.is_none() && verdict == Default::default();
         let verdict = (!is_verdict_partial && !is_implied).then_some(verdict);
 

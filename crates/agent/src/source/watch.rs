@@ -126,7 +126,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     }
 }
 
-/// Sends a reading. Older nodes reject its survey or its verdict as an unknown field, so they get it again without that.
+/// Sends a reading. If the node rejects it, for example as too large, it is sent again without its survey.
 async fn report<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
     read: &CheckedSource,
@@ -135,9 +135,6 @@ async fn report<C: Fn() -> Result<Client, ClientError>>(
     match send(cluster, request(&read.report)).await {
         Err(ClientError::Refused { status: 400 | 413, .. }) if read.report.survey.is_some() => {
             send(cluster, request(&read.report.clone().without_survey())).await
-        }
-        Err(ClientError::Refused { error, .. }) if error.code == "bad_body" && read.report.verdict.is_some() => {
-            send(cluster, request(&read.report.clone().without_verdict())).await
         }
         sent => sent,
     }

@@ -142,29 +142,21 @@ fn teams_become_valid_slave_names_up_to_a_limit() {
 }
 
 #[test]
-fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scraped() {
+fn idle_teams_send_no_empty_reports() {
     let mut fixture = Fixture::new();
     added(&mut fixture, JUST_STARTED);
     added(&mut fixture, "b{t=\"a\"} 5\n");
     fixture.send_all();
-    for (is_down, can_check_in, heartbeat, reports) in
-        [(false, false, false, 1), (false, true, true, 1), (false, false, true, 2), (true, false, true, 2)]
-    {
-        if is_down {
-            fixture.meter().scrape_failed(&counter(), "refused", 1, None).unwrap();
-        }
-        fixture.meter().can_check_in = can_check_in;
-        fixture.meter().seal_teams(1, heartbeat).unwrap();
-        fixture.send_all();
-        assert_eq!(fixture.cluster.accepted.len(), reports);
-    }
+
+    fixture.meter().seal_teams(1, true).unwrap();
+    fixture.send_all();
+    assert_eq!(fixture.cluster.accepted.len(), 1);
 }
 
 #[test]
 fn an_idle_team_from_an_older_agent_becomes_transient_with_one_empty_report() {
     let mut fixture = Fixture::new();
     fixture.meter().spool.commit(vec![Step::Sealed { at_ms: 1 }.for_slave(Some(&"a@h".to_owned()))]).unwrap();
-    fixture.meter().can_check_in = true;
     added(&mut fixture, "b{t=\"a\"} 5\n");
     for _ in 0..3 {
         fixture.meter().seal_teams(1, true).unwrap();
@@ -265,7 +257,6 @@ fn the_state_stops_growing_while_names_come_and_go() {
     assert_eq!((slaves["pay@h"], slaves["pr-20-000@h"], slaves.len()), (5_000, 3, 20_001));
 
     fixture.now_ms += 2 * 86_400_000;
-    fixture.meter().can_check_in = true;
     added(&mut fixture, "");
     fixture.restart();
     assert_eq!((fixture.state().others.len(), fixture.state().counted_bytes), (0, 25_002));

@@ -210,7 +210,7 @@ impl World {
         if self.fixture.meter().seal(now, false).is_err() || self.fixture.faults.has_failed() {
             return;
         }
-        self.fixture.meter().backlog.set_answer(None, now);
+        self.fixture.deny_late_usage(now);
         // If a failed write has crashed the agent, nothing is sent.
         let Ok(batch) = self.fixture.meter().begin_sending() else { return };
         self.exchange(&batch, answer_lost);

@@ -258,6 +258,15 @@ impl Fixture {
         fs::copy(self.log(from), to).expect("copied");
     }
 
+    /// Answers the agent's question about late usage, which this cluster does not accept.
+    pub(crate) fn deny_late_usage(&mut self, now_ms: u64) {
+        let time = "2026-12-01T00:00:00.000Z";
+        let headroom = serde_json::json!({
+            "now": time, "day": "2026-12-01", "day_ends": time, "pools": {}, "slaves": {}, "patterns": {}, "denied": [],
+        });
+        self.meter().backlog.set_answer(&serde_json::from_value(headroom).expect("a valid response"), now_ms);
+    }
+
     /// Gives a file the timestamp that a backup has kept.
     pub(crate) fn make_old(&self, name: &str) {
         let old = UNIX_EPOCH + Duration::from_secs(1_000_000_000);
@@ -311,11 +320,10 @@ impl Fixture {
         let now = self.now_ms;
         self.meter().seal(now, true).expect("sealed");
         for _ in 0..1_000 {
-            // This cluster does not know late usage.
-            self.meter().backlog.set_answer(None, now);
+            self.deny_late_usage(now);
             let mut batch = self.meter().begin_sending().expect("recorded");
             if batch.reports.is_empty() && self.meter().has_answer {
-                self.meter().backlog.set_answer(None, now);
+                self.deny_late_usage(now);
                 batch = self.meter().begin_resending();
             }
             if batch.reports.is_empty() && (self.meter().has_answer || !self.meter().has_reason_to_ask()) {

@@ -29,7 +29,9 @@ fn decide(gate: &str) -> Result<GateConfig, String> {
 
 /// Both pools have a quota of 1,000 bytes. Only `web` has a slave on this host.
 fn headroom(web: u64, shop: u64) -> Headroom {
-    let pool = |used| json!({"used_bytes": used, "quota_bytes": 1_000, "state": QuotaState::of(used, 1_000)});
+    let gate = json!({"budget_bytes": 1_000, "near_at": "90%", "close_at": "98%", "warn_only": false});
+    let pool =
+        |used| json!({"used_bytes": used, "quota_bytes": 1_000, "state": QuotaState::of(used, 1_000), "gate": gate});
     let [now, day_ends] = [MIDNIGHT - 60, MIDNIGHT].map(|seconds| Timestamp::from_millis(seconds * 1_000));
     let response = json!({
         "now": now, "day": "2026-12-01", "day_ends": day_ends, "pools": {"w": pool(web), "s": pool(shop)},
@@ -213,14 +215,6 @@ fn the_pool_decides_unless_the_agent_has_its_own_threshold() {
         site.open(own, NOW_MS).update(response, &BTreeMap::new(), NOW_MS);
         assert!(site.file().contains(&format!("web,{expected},")), "{own} {changes} {used}: {}", site.file());
     }
-}
-
-#[test]
-fn an_expired_license_on_an_older_node_closes_nothing() {
-    let (site, mut response) = (Site::new(), headroom(100, 100));
-    response.pools.values_mut().for_each(|pool| pool.quota_bytes = 0);
-    site.open("", NOW_MS).update(response, &BTreeMap::new(), NOW_MS);
-    assert_eq!(site.file(), OPEN);
 }
 
 #[test]

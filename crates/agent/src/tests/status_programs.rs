@@ -226,7 +226,7 @@ async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
     assert_eq!(
         checked.report.without_survey().meters.unwrap()[0].used,
         Some(27),
-        "older nodes get the heading's count"
+        "a reading without its survey has the heading's count"
     );
     assert!(!["build", "Lab", "Guest", "Account"].iter().any(|user| report.to_string().contains(user)), "{report}");
 

@@ -144,12 +144,8 @@ async fn check_cluster(member: &Client, cluster_id: &str) -> Result<(), String> 
 
 /// Makes one attempt to learn the cluster id of a client's only node.
 pub(super) async fn request_cluster_id(member: &Client) -> Result<String, String> {
-    // A token is sent along, because nodes older than 0.7 only tell their cluster id to authenticated clients. A
-    // password is not, because repeated probes with a wrong one would lock its user out.
-    let member = match member.inner.credential {
-        Credential::Basic { .. } => member.with_credential(Credential::None),
-        Credential::None | Credential::Bearer(_) => member.clone(),
-    };
+    // The address may belong to another cluster, and a node tells its id to anyone, so no credential is sent.
+    let member = member.with_credential(Credential::None);
 
     // A stale read works without a leader.
     let mut request = Request::whoami().query("consistency", "stale");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::accounting::notice;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_12};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_simulation::Cluster;
 use serde_json::{Value, json};
 
@@ -82,14 +82,6 @@ fn an_agent_without_any_match_tells_the_cluster_until_a_file_appears() {
             assert_eq!([trial.notices(), trial.unmatched_watches()].concat(), [""; 0]);
         }
     }
-}
-
-#[test]
-fn a_cluster_that_may_have_older_nodes_is_not_told_about_unmatched_watches() {
-    let mut trial = Trial::start(RULES_12, Input::File, true, remove_log);
-    trial.pass(30);
-    assert_eq!(trial.unmatched_watches().len(), 1);
-    assert_eq!(trial.notices(), [""; 0]);
 }
 
 #[test]

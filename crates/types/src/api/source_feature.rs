@@ -65,8 +65,8 @@ pub struct SourceSurvey {
 }
 
 impl SourceReading {
-    /// Returns the reading for a cluster that cannot store surveys. Reservations then count as in use. A partial reading
-    /// fails, because it would remove the history of the missing features.
+    /// Returns the reading without its survey, for a node that has rejected it. Reservations then count as in use. A
+    /// partial reading fails, because it would remove the history of the missing features.
     #[must_use]
     pub fn without_survey(mut self) -> SourceReading {
         let Some(survey) = self.survey.take() else { return self };
