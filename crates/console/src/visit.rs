@@ -39,6 +39,7 @@ pub(super) struct Visit {
     record: Option<String>,
     cluster: String,
     /// The version of the cluster's logic, which an upgrade raises. It determines which features are available.
+    #[expect(dead_code, reason = "no screen differs between the rules versions that a cluster serves")]
     pub(super) rules: Rules,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,

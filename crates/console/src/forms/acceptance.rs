@@ -39,11 +39,11 @@ pub(super) fn section(visit: &Visit, license: &ExpiringLicense) -> Section {
     Section::new("After the expiry").block(Block::text(expiry)).block(table)
 }
 
-/// Returns the checkbox, if the cluster can store an acceptance.
-pub(super) fn input(visit: &Visit, values: &Values) -> Option<Input> {
+/// Returns the checkbox that accepts the expiry.
+pub(super) fn input(values: &Values) -> Input {
     let checkbox = Input::new(ACCEPTS, "Accept the drop at the old license's expiry", Control::Checkbox);
     let hint = "It then causes no warning, unless less would remain, or the use outgrows it.";
-    visit.rules.accepts_expiries().then(|| Input { hint, ..checkbox.value(values.get(ACCEPTS)) })
+    Input { hint, ..checkbox.value(values.get(ACCEPTS)) }
 }
 
 /// Accepts the expiry if the user has asked for that. Returns the sentences for the notice of success, because the renewal

@@ -441,7 +441,7 @@ const SEATS: &[Action] = &[
         ..action(ActionId::LimitSeats, "Set limits", "Set limits", "setSeatRules")
     },
     Action {
-        subject: Subject::New("seats"),
+        subject: Subject::New,
         fields: &[
             field("type", "Seat type", Kind::Name, "The name that jobs will use."),
             SOURCE,
@@ -564,7 +564,7 @@ const PEOPLE: &[Action] = &[
         ..action(ActionId::RevokeToken, "Revoke token", "Revoke", "deleteToken")
     },
     Action {
-        subject: Subject::New("roles"),
+        subject: Subject::New,
         fields: &[NAME, RIGHTS],
         effect: "A role is a set of permissions that you can give to users and groups.",
         ..action(ActionId::CreateRole, "Create role", "New role", "putRole")
@@ -582,7 +582,7 @@ const PEOPLE: &[Action] = &[
         ..action(ActionId::DeleteRole, "Delete role", "Delete", "deleteRole")
     },
     Action {
-        subject: Subject::New("user-groups"),
+        subject: Subject::New,
         fields: &[NAME, ROLES, MEMBERS],
         effect: "Members have the group's roles in addition to their own.",
         ..action(ActionId::CreateUserGroup, "Create group", "New group", "putUserGroup")

@@ -99,11 +99,11 @@ impl<'a> Draft<'a> {
     /// Builds the API request for the current input.
     fn call(&self) -> Result<Call> {
         let call = self.action.call(self.visit.param("name"), &self.values)?;
-        let call = self.action.flow.complete(self.visit, &self.values, call);
+        let call = self.action.flow.complete(&self.values, call);
 
         let condition = match self.action.subject {
-            _ if !self.action.is_conditional() || !self.visit.rules.has_etags() => None,
-            Subject::New(_) => Some(Precondition { header: "if-none-match", value: "*".to_owned() }),
+            _ if !self.action.is_conditional() => None,
+            Subject::New => Some(Precondition { header: "if-none-match", value: "*".to_owned() }),
             _ => Some(Precondition { header: "if-match", value: self.values.get(ETAG).to_owned() }),
         };
         let key = self.values.get(KEY).to_owned();
@@ -183,14 +183,6 @@ impl<'a> Draft<'a> {
         self.action.flow.authorize(self.visit, &self.values).await?;
 
         let api = &self.visit.api;
-        // A cluster that has not been upgraded to rules version 7 has no conditional writes. There, only this check
-        // keeps a new role or group from replacing an existing one.
-        if let (Subject::New(list), None) = (self.action.subject, &call.condition)
-            && api.read(Url::api(list).join(self.values.get("name").trim())).await.is_ok()
-        {
-            return Err(Problem::new(StatusCode::CONFLICT, "this name is already in use; choose another name"));
-        }
-
         let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
         let Some(password) = one_time else { return self.success_response(response).await.map(Some) };
 

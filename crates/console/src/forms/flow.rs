@@ -73,9 +73,9 @@ impl Flow {
     }
 
     /// Adds to a request what the action's fields do not supply.
-    pub(super) fn complete(self, visit: &Visit, values: &Values, call: Call) -> Call {
+    pub(super) fn complete(self, values: &Values, call: Call) -> Call {
         match self {
-            Flow::Token => Call { body: token::body(visit, values, &call.body), ..call },
+            Flow::Token => Call { body: token::body(values, &call.body), ..call },
             Flow::License(_) => Call { url: call.url.with("shows_replaced", true), ..call },
             _ => call,
         }

@@ -118,15 +118,10 @@ pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> 
 
     let mut warnings = Vec::new();
     if let Some(zone) = requested[name!(Settings.zone)].as_str() {
-        let warning = if visit.rules.defers_zone_changes() {
-            format!(
-                "Today still ends at {}. From then on, license days end at midnight in {zone}.",
-                visit.clock.minute(visit.clock.calendar.ends.into())
-            )
-        } else {
-            format!("If it is already tomorrow in {zone}, the license day closes immediately. This cannot be undone.")
-        };
-        warnings.push(warning);
+        warnings.push(format!(
+            "Today still ends at {}. From then on, license days end at midnight in {zone}.",
+            visit.clock.minute(visit.clock.calendar.ends.into())
+        ));
     }
     if shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes)) {
         warnings.push(

@@ -84,8 +84,7 @@ pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<
         let names = if is_single { vec![new_line] } else { parts(new_line).collect() };
 
         for name in names {
-            let is_pattern = name == "*" || (name.ends_with('*') && visit.rules.has_slave_patterns());
-            if is_pattern {
+            if name.ends_with('*') {
                 lines.push(id(name).to_owned());
             } else if let Some(slave) = index.find(name)? {
                 lines.push(line(&slave.slave, Some(&slave.label)));

@@ -24,7 +24,7 @@ pub(super) enum Subject {
     /// Nothing that exists yet.
     None,
     /// A new object whose name must not exist yet in this API list.
-    New(&'static str),
+    New,
     /// An item of this API list, and the field with its display name.
     Item(&'static str, &'static str),
     License,
@@ -66,7 +66,7 @@ impl Subject {
     /// Reads the subject that the page's `name` parameter selects.
     pub(super) async fn load(self, visit: &Visit) -> Result<SubjectState> {
         match self {
-            Subject::None | Subject::New(_) => Ok(SubjectState::default()),
+            Subject::None | Subject::New => Ok(SubjectState::default()),
             Subject::Item(list, label_field) => {
                 let (values, etag) = read_versioned::<Value>(visit, item_url(visit, list)?).await?;
                 Ok(SubjectState { etag, ..SubjectState::with_label_from(visit, values, label_field) })

@@ -1,8 +1,7 @@
 //! The form for a new token. The token is restricted unless the user enters their password.
 //!
 //! A restricted token cannot create other credentials, so an unattended browser is not enough to gain permanent access.
-//! People who sign in through an OpenID Connect provider have no password, and cannot lift the restriction. A cluster
-//! has restricted tokens once it has been upgraded to rules version 8.
+//! People who sign in through an OpenID Connect provider have no password, and cannot lift the restriction.
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -26,15 +25,14 @@ pub(super) fn prefill(visit: &Visit, values: &mut Values) {
     }
 }
 
-/// Returns true if the user asks for an unrestricted token, and must therefore confirm with their password. Before
-/// rules version 8 there are no restricted tokens, and no password is needed.
-fn needs_password(visit: &Visit, values: &Values) -> bool {
-    visit.rules.has_restricted_tokens() && values.get(UNRESTRICTED) == "true"
+/// Returns true if the user asks for an unrestricted token, and must therefore confirm with their password.
+fn needs_password(values: &Values) -> bool {
+    values.get(UNRESTRICTED) == "true"
 }
 
 /// Checks the user's password if the token is to be unrestricted.
 pub(super) async fn authorize(visit: &Visit, values: &Values) -> Result<()> {
-    if !needs_password(visit, values) {
+    if !needs_password(values) {
         return Ok(());
     }
     if values.get(OWN_PASSWORD).is_empty() {
@@ -44,16 +42,16 @@ pub(super) async fn authorize(visit: &Visit, values: &Values) -> Result<()> {
 }
 
 /// Adds the field `restricted` to the request's body.
-pub(super) fn body(visit: &Visit, values: &Values, fields: &[u8]) -> Bytes {
+pub(super) fn body(values: &Values, fields: &[u8]) -> Bytes {
     let mut fields: Value = serde_json::from_slice(fields).unwrap_or_default();
-    fields["restricted"] = (visit.rules.has_restricted_tokens() && !needs_password(visit, values)).into();
+    fields["restricted"] = (!needs_password(values)).into();
     fields.to_string().into()
 }
 
 /// Returns the extra inputs with which a user asks for an unrestricted token.
 pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
     // A person who signs in through a provider has no password to confirm with.
-    if !visit.rules.has_restricted_tokens() || visit.identity.provider.is_some() {
+    if visit.identity.provider.is_some() {
         return Vec::new();
     }
 
@@ -67,15 +65,8 @@ pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
 
 /// Explains which kind of token will be created, if the user has no choice.
 pub(super) fn notice(visit: &Visit) -> Option<Notice> {
-    if visit.identity.provider.is_some() {
-        return Some(
-            Notice::new(Tone::Info, "Your own tokens are restricted, and are valid for at most 30 days.")
-                .prose(Prose::fixed("To use one on the command line, run `quartermaster login --token-file FILE`.")),
-        );
-    }
-
-    (!visit.rules.has_restricted_tokens()).then(|| {
-        Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")
-            .more("Restricted tokens are available once every node is upgraded and the upgrade is finalized.")
+    visit.identity.provider.is_some().then(|| {
+        Notice::new(Tone::Info, "Your own tokens are restricted, and are valid for at most 30 days.")
+            .prose(Prose::fixed("To use one on the command line, run `quartermaster login --token-file FILE`."))
     })
 }

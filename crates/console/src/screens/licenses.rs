@@ -150,7 +150,7 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         ActionId::RemoveLicense,
         ActionId::RevokeLicense,
     ];
-    if license.expires.is_some() && visit.rules.accepts_expiries() {
+    if license.expires.is_some() {
         actions.insert(
             2,
             if license.acceptance.is_some() { ActionId::WithdrawAcceptance } else { ActionId::AcceptExpiry },

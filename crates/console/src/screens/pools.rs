@@ -101,7 +101,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     let owner = pool.owner.as_ref().map(|owner| format!(", owned by {owner}")).unwrap_or_default();
     let literals_notice = (!pool.literal_slaves.is_empty()).then(|| {
         Notice::new(Tone::Warning, format!("These names are not patterns: {}.", joined(&pool.literal_slaves)))
-            .more("They were entered before the cluster supported patterns. Enter them again after the upgrade.")
+            .more("They were entered before the cluster supported patterns. Enter them again to make them patterns.")
     });
 
     let stacks = stacks(visit).await?;
@@ -115,14 +115,10 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
 
-    // A cluster that has not been upgraded to a recent version of its logic (`rules`) does not record a pool's usage by
-    // slave and source type.
-    let has_breakdown = visit.rules.counts_usage_by_pool();
-    let usage_link = (has_breakdown && visit.may(Right::View))
+    let usage_link = visit
+        .may(Right::View)
         .then(|| Link::new("Other periods and CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
-    let largest = async |by| {
-        if has_breakdown { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None }
-    };
+    let largest = async |by| top::section(visit, by, name, visit.param("day")).await.half();
     let top_slaves = largest("slave").await;
     let top_sourcetypes = largest("sourcetype").await;
     let (chart, corrections) = usage::of_pool(visit, name).await;
@@ -138,7 +134,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(unallocated_tile))))
         .section(chart.links(usage_link))
         .section(corrections)
-        .section(has_breakdown.then(|| top::days(visit, &pool.warning_days)))
+        .section(top::days(visit, &pool.warning_days))
         .section(top_slaves)
         .section(top_sourcetypes)
         .section(entries(visit, &pool)))

@@ -184,7 +184,7 @@ fn buttons(visit: &Visit, license: &ExpiringLicense) -> Vec<Link> {
     }
     if license.acceptance.is_some() {
         buttons.extend(visit.actions(&[ActionId::WithdrawAcceptance], &license.id));
-    } else if !license.losses.is_empty() && visit.rules.accepts_expiries() {
+    } else if !license.losses.is_empty() {
         buttons.extend(visit.actions(&[ActionId::AcceptExpiry], &license.id));
     }
     buttons

@@ -187,7 +187,7 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> (Section, Option<Secti
     let period = period::days(visit);
     let (first_day, _) = period;
     let age = (visit.clock.days_ago(0).0 - first_day.0).num_days();
-    let is_split = visit.rules.counts_usage_by_pool() && usize::try_from(age).is_ok_and(|age| age <= MAX_CLOSED_DAYS);
+    let is_split = usize::try_from(age).is_ok_and(|age| age <= MAX_CLOSED_DAYS);
 
     let chart = async {
         if !is_split {

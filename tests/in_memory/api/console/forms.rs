@@ -1,6 +1,5 @@
 //! The console's forms.
 
-use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::json;
 
 use super::{BEGIN, ClaimsFile, Desk, Format, Moment, OURS, PASSWORD, Pairs, between, issuer, sign};
@@ -142,21 +141,6 @@ async fn a_token_is_restricted_unless_the_password_is_given() {
     let tokens = desk.read("tokens?search=job").await;
     let restricted: Vec<_> = tokens["items"].as_array().unwrap().iter().map(|token| &token["restricted"]).collect();
     assert_eq!(restricted, [true, false]);
-}
-
-#[tokio::test]
-async fn before_rules_8_the_form_says_that_a_token_is_unrestricted() {
-    let cluster = super::Cluster::under(FIRST_RULES);
-    let mut desk = Desk {
-        console: super::Console::new(cluster.context.clone(), super::Manual::default()),
-        cluster,
-        cookie: String::new(),
-    };
-    desk.sign_in("admin").await;
-    let form = desk.get("/ui/do/create-token").await;
-    form.is(200, "This token will be unrestricted");
-    desk.send(&form, &[("label", "job"), ("ttl_ms", "1d")]).await.is(200, "Your new token");
-    assert_eq!(desk.read("tokens?search=job").await["items"][0]["restricted"], false);
 }
 
 #[tokio::test]

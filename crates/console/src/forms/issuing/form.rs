@@ -167,7 +167,7 @@ impl<'a> LicenseForm<'a> {
     pub(in crate::forms) fn inputs(&self, values: &Values) -> Vec<Input> {
         let mut inputs = self.proposal.as_ref().map(Proposal::inputs).unwrap_or_default();
         if self.shows_drop {
-            inputs.extend(acceptance::input(self.visit, values));
+            inputs.push(acceptance::input(values));
         }
         inputs
     }
