@@ -109,7 +109,6 @@ fn the_documented_commands_are_accepted() {
         "journal show 5",
         "journal verify",
         "journal verify --data-dir d",
-        "cluster status",
         "cluster members",
         "cluster promote 2",
         "cluster remove 2 --yes",

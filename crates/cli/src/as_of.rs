@@ -1,8 +1,8 @@
 //! `--at`: the commands that support as-of queries, and the cluster's status at an earlier time.
 //!
 //! With `--at`, a node responds from its state as of an earlier journal record or time. The client adds that to each
-//! request, so most commands that read need no code of their own. The two status commands do, because they normally
-//! show the nodes' health, of which there is no history.
+//! request, so most commands that read need no code of their own. `status` does, because it normally shows the nodes'
+//! health, of which there is no history.
 
 use quartermaster_client::{Request, types};
 use quartermaster_presentation::fields::pointer;
@@ -38,12 +38,6 @@ const CLUSTER: [Field; 7] = [
     ("Day", pointer!(Cluster.day), Kind::Plain),
     ("Active group", pointer!(Cluster.active_group), Kind::Plain),
 ];
-const MEMBERS: [Field; 4] = [
-    ("ID", pointer!(Member.id), Kind::Plain),
-    ("NAME", pointer!(Member.name), Kind::Plain),
-    ("PEER", pointer!(Member.peer), Kind::Plain),
-    ("API", pointer!(Member.api), Kind::Plain),
-];
 const STACKS: [Field; 3] = [
     ("STACK", pointer!(Stack.id), Kind::Plain),
     ("USED", pointer!(Stack.used_bytes), Kind::Bytes),
@@ -59,7 +53,7 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
         | Command::Message(_)
         | Command::Statement(_)
         | Command::Renewals(_)
-        | Command::Cluster(Cluster::Status | Cluster::Members)
+        | Command::Cluster(Cluster::Members)
         | Command::License(License::List | License::Show { .. } | License::Text { .. })
         | Command::Key(Key::List | Key::Show { .. })
         | Command::Group(Group::List)
@@ -70,7 +64,7 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
             Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
         )
         | Command::Usage(Usage::History(_) | Usage::Hours | Usage::Changes(_))
-        | Command::User(User::List { .. } | User::Show { .. } | User::Rights { .. } | User::Whoami)
+        | Command::User(User::List { .. } | User::Show { .. } | User::Rights { .. })
         | Command::UserGroup(UserGroup::List | UserGroup::Show { .. })
         | Command::Role(Role::List | Role::Show { .. })
         | Command::Token(Token::List { .. })
@@ -88,7 +82,6 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
 pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Result<(), Failure> {
     let result = match command {
         Command::Status(options) if context.client.is_as_of() => status(context, options.all).await,
-        Command::Cluster(Cluster::Status) if context.client.is_as_of() => cluster(context).await,
         command => dispatch(command, context).await,
     };
     if let Some(as_of) = context.client.answered_as_of() {
@@ -116,13 +109,6 @@ async fn status(context: &Context, lists_all: bool) -> Result<(), Failure> {
         let problems = problems.unwrap_or_default();
         format!("{}\n{}{problems}", print::lines(&cluster.json, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
     })
-}
-
-async fn cluster(context: &Context) -> Result<(), Failure> {
-    let cluster = Response::<types::Cluster>::to(stale(Request::cluster()), &context.client.connect()?).await?;
-    let members = context.out.table(cluster.rows(pointer!(Cluster.members)), &MEMBERS);
-    let head = if context.out.is_csv() { String::new() } else { print::lines(&cluster.json, &CLUSTER) + "\n" };
-    context.out.either(&cluster.json, || head + &members)
 }
 
 /// Returns a stale read, which works without a quorum.

@@ -445,7 +445,7 @@ async fn dispatch<S: Server>(command: Command<S>, context: &Context) -> Result<(
         Command::Oidc(command) => command.run(context).await,
         Command::Login(login) => login.run(context).await,
         Command::Logout => account::login::logout(context).await,
-        Command::Whoami => account::user::UserCommand::Whoami.run(context).await,
+        Command::Whoami => account::user::whoami(context).await,
         Command::Context(command) => command.run(context),
         Command::Config(command) => command.run(context).await,
         Command::Settings(command) => command.run(context).await,

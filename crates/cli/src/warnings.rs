@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_presentation::health::{Kind, kinds};
+use quartermaster_presentation::health::kinds;
 use quartermaster_types::{duration, quantity, text};
 
 use crate::print;
@@ -131,24 +131,10 @@ pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<Str
     }
 }
 
-/// Warns if backups are scheduled but no node can make them.
+/// Warns if backups are scheduled but no node can make them. A caller who may not view the cluster gets no warning.
 pub(crate) async fn backup_schedule(client: &Client) {
-    if let Some(warning) = attention_warning(client, kinds::NO_BACKUP_FOLDER).await {
-        warn(&warning);
+    let Ok(attention) = client.attention().await else { return };
+    if let Some(item) = attention.items.iter().find(|item| kinds::NO_BACKUP_FOLDER.includes(item)) {
+        warn(&format!("{}; {}", item.text, item.next_step));
     }
-}
-
-/// Warns if some agents are too old to follow a pool's settings for its gate, which stops logs when the quota is used
-/// up.
-pub(crate) async fn old_agents(client: &Client) {
-    if let Some(warning) = attention_warning(client, kinds::OLD_AGENTS).await {
-        warn(&warning);
-    }
-}
-
-/// Looks for a problem of this kind among those that `status` lists. Returns it as a warning, if there is one and the
-/// caller may see it.
-pub(crate) async fn attention_warning(client: &Client, kind: &Kind) -> Option<String> {
-    let item = client.attention().await.ok()?.items.into_iter().find(|item| kind.includes(item))?;
-    Some(format!("{}; {}", item.text, item.next_step))
 }

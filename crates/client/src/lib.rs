@@ -237,14 +237,12 @@ impl ClientConfig {
     }
 }
 
-/// Lets a load generator stand in for other machines and older versions.
+/// Lets a load generator stand in for other machines.
 #[derive(Debug, Clone, Copy, Default)]
 #[doc(hidden)]
 pub struct Simulation {
     /// The address to connect from.
     pub address: Option<std::net::IpAddr>,
-    /// True to keep idle connections and to use long polls anywhere in a queue, as version 0.4 does.
-    pub keeps_connections: bool,
 }
 
 /// A client of one cluster. Cheap to clone; clones share connections and remember the same preferred node.
@@ -280,7 +278,6 @@ struct Inner {
     id_token: Option<IdToken>,
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
-    keeps_connections: bool,
     timeout: Duration,
     attempt_timeout: Option<Duration>,
     unreachable_patience: Option<Duration>,
@@ -360,8 +357,7 @@ impl Client {
             })
         })?;
 
-        let keeps_connections = simulation.keeps_connections;
-        Ok(client.with_inner(Inner { proxy: used_proxy, keeps_connections, ..Inner::clone(&client.inner) }))
+        Ok(client.with_inner(Inner { proxy: used_proxy, ..Inner::clone(&client.inner) }))
     }
 
     /// Checks the configuration, and creates a client. `new_pool` is told whether any node needs TLS.
@@ -381,7 +377,6 @@ impl Client {
         let inner = Inner {
             http: Arc::new(new_pool(needs_tls)?),
             environment: None,
-            keeps_connections: false,
             proxy: None,
             has_own_ca: config.ca_pem.is_some(),
             nodes,

@@ -20,7 +20,7 @@ from typing import NamedTuple
 from testkit.checks import expect_equal, say
 from testkit.cluster import Member, start_cluster
 from testkit.legacy import local
-from testkit.node import current_binary, is_at_least
+from testkit.node import current_binary
 from testkit.tool import run_main, temp_dir
 
 from measure.fleet import WARM_UP_SECONDS, Site
@@ -87,7 +87,7 @@ def add_hosts(site: Site, count: int, has_gates: bool) -> Path:
     return file
 
 
-def start_clients(site: Site, kind: str, count: int, has_old_agents: bool) -> None:
+def start_clients(site: Site, kind: str, count: int) -> None:
     if kind in ("running", "waiting"):
         site.add_seats(count if kind == "running" else 1)
         site.generate("--jobs", count, "--addresses", 200, *site.login("batch"))
@@ -95,8 +95,6 @@ def start_clients(site: Site, kind: str, count: int, has_old_agents: bool) -> No
 
     hosts = add_hosts(site, count, kind == "gate")
     flags = ["--gates"] if kind == "gate" else []
-    if has_old_agents:
-        flags.append("--old-agents")
     site.generate("--agents", count, "--hosts", hosts, "--addresses", 200, *flags, *site.login("agent"))
 
 
@@ -106,13 +104,13 @@ def measure(kind: str, is_old: bool, options: argparse.Namespace) -> Usage:
     minutes = options.minutes
     if kind == "running":
         minutes = HEARTBEAT_MINUTES * math.ceil(minutes / HEARTBEAT_MINUTES)
-    load = argparse.Namespace(scale=1, old_clients=False, minutes=minutes + (SETTLING_SECONDS + MARGIN_SECONDS) / 60)
+    load = argparse.Namespace(scale=1, minutes=minutes + (SETTLING_SECONDS + MARGIN_SECONDS) / 60)
 
     with temp_dir() as home, start_cluster(home, options.size, binary=binary, tls=True, is_benchmark=True) as cluster:
         with contextlib.ExitStack() as stack:
             site = Site(cluster, load, stack)
             empty = average_usage(site)
-            start_clients(site, kind, options.clients, has_old_agents=not is_at_least(binary, (0, 6)))
+            start_clients(site, kind, options.clients)
             time.sleep(WARM_UP_SECONDS + SETTLING_SECONDS)
 
             say(f"measuring: {KINDS[kind]}, {binary}")

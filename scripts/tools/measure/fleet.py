@@ -40,7 +40,6 @@ class Site:
         self.stack = stack
         self.scale: float = options.scale
         self.seconds = int(options.minutes * 60)
-        self.client_flags = ["--old-clients"] if options.old_clients else []
         self.addresses = ",".join(member.api for member in cluster.members)
         self.generators: list[tuple[Daemon, Path]] = []
         self.real_job: Daemon | None = None
@@ -75,7 +74,7 @@ class Site:
         number = len(self.generators) + 1
         log = self.cluster.home / f"generator-{number}.log"
         watched = [f"--watch={member.daemon.process.pid}" for member in self.cluster.members if member.daemon]
-        common = ["--run", number, "--measure", f"{self.seconds}s", "-o", "json", *watched, *self.client_flags]
+        common = ["--run", number, "--measure", f"{self.seconds}s", "-o", "json", *watched]
         daemon = Daemon(current_binary(), "bench", "fleet", *common, *arguments, log=log)
         self.generators.append((self.stack.enter_context(daemon), log))
 
@@ -258,7 +257,6 @@ def main() -> None:
     parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", help="default: all")
     parser.add_argument("--minutes", type=float, default=10, help="duration after the clients have started (default: 10)")
     parser.add_argument("--scale", type=float, default=1, help="factor for the number of clients")
-    parser.add_argument("--old-clients", action="store_true", help="simulate clients of version 0.4")
     parser.add_argument("--nodes", type=Path, metavar="BINARY", help="run the nodes with another version, for comparison")
     options = parser.parse_args()
     if unknown := set(options.scenarios) - set(SCENARIOS):

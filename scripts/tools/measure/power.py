@@ -396,8 +396,8 @@ def prepared(site: Site) -> Case:
     def all_vote() -> bool | Pending:
         if any(request(f"http://{host}:{metrics}", "GET", "/readyz").status != 200 for host in PREPARED_HOSTS):
             return Pending(running[-1].log_tail())
-        status = run(site.mains.binary, "cluster", "status", "-o", "json", *login, check=False)
-        members = json.loads(status.stdout or "{}").get("members", [])
+        status = run(site.mains.binary, "cluster", "members", "-o", "json", *login, check=False)
+        members = json.loads(status.stdout or "{}").get("items", [])
         return [member["id"] for member in members if member["role"] != "learner"] == [1, 2, 3] or Pending(status)
 
     wait_until("the nodes 1, 2 and 3 vote", all_vote, ignore=(NoResponse,))

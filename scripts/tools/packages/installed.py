@@ -144,9 +144,9 @@ def upgraded_cluster(work: Path, old: Path, deb: Path) -> None:
                 admin.shell(f"{client} cluster ticket --operator-dir operator --out {number}.ticket --host n{number}.example")
                 node.shell(f"quartermaster cluster join {own} --ticket {node.upload(admin.root / f'root/{number}.ticket')}")
             node.shell(f"chown -R quartermaster: {DATA}; echo '# mine' >>{CONFIG}", "systemctl enable --now quartermaster")
-            admin.retry(f"{client} cluster " + ("status" if number == 1 else f"promote {number}"))
+            admin.retry(f"{client} " + ("status" if number == 1 else f"cluster promote {number}"))
         main_job(admin, client)
-        rules = json.loads(admin.shell(f"{client} cluster status -o json"))["rules"]
+        rules = json.loads(admin.shell(f"{client} status -o json"))["cluster"]["rules"]
         for sequence, node in enumerate(nodes, 2):
             install(node, deb)
             node.shell(f"grep mine {CONFIG}", "systemctl show --property Type quartermaster | grep notify")

@@ -114,7 +114,7 @@ fn a_failed_command_leaves_no_credential() {
     cluster.run(&foreign).exits(2);
     assert_eq!((listed(&cluster, 0, "label").len(), fs::read(cluster.path("taken")).unwrap()), (1, b"old".to_vec()));
     // The stored login is still the first one.
-    cluster.anonymous("user whoami").run().succeeds();
+    cluster.anonymous("whoami").run().succeeds();
     let records = |kind| cluster.get(0, &format!("/api/v1/journal?kind={kind}"))["records"].as_array().unwrap().len();
     assert_eq!(["create_ticket", "revoke_ticket"].map(records), [2, 2]);
 }
@@ -146,7 +146,7 @@ fn an_expiring_token_has_a_metric_and_an_expired_one_a_clear_error() {
 
     let mut cluster = Cluster::start(1);
     on_terminal(&cluster, &as_admin(&cluster, "login --ttl 31d"));
-    cluster.anonymous("user whoami").run().succeeds();
+    cluster.anonymous("whoami").run().succeeds();
     let series = format!("quartermaster_token_expiry_timestamp_seconds{{token=\"{}\"}}", listed(&cluster, 0, "id")[0]);
     for (days, is_announced, is_valid) in [(0, false, true), (2, true, true), (32, false, false)] {
         cluster.nodes[0].stop();
@@ -155,7 +155,7 @@ fn an_expiring_token_has_a_metric_and_an_expired_one_a_clear_error() {
         wait_for("the metric and the token agree with the date", || {
             let token = cluster.run("token create --ttl 1h").stdout();
             let metrics = cluster.nodes[0].request("GET", "/metrics", token.trim(), b"")?;
-            let (metrics, whoami) = (metrics.text(), cluster.anonymous("user whoami").run());
+            let (metrics, whoami) = (metrics.text(), cluster.anonymous("whoami").run());
             let has_expired = whoami.stderr().contains("the token expired at");
             let found = (metrics.contains(&series), whoami.is_success(), has_expired);
             if found == (is_announced, is_valid, !is_valid) { Ok(()) } else { Err(format!("{found:?} {whoami:?}")) }

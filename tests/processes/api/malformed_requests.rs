@@ -265,9 +265,9 @@ fn slow_clients_are_disconnected_without_blocking_others() {
 fn a_tls_node_is_reachable_only_with_its_ca() {
     let cluster = Cluster::encrypted();
     let ca = cluster.path("operator").join("ca.pem").to_string_lossy().into_owned();
-    cluster.run(&format!("cluster status --ca {ca}")).succeeds();
+    cluster.run(&format!("status --ca {ca}")).succeeds();
     // Without the CA no node can be reached.
-    cluster.run("cluster status --timeout 2s").exits(3);
+    cluster.run("status --timeout 2s").exits(3);
     let plain = exchange(cluster.nodes[0].api, "GET", "/livez", "", b"");
     assert!(!plain.is_ok_and(|response| response.status == 200), "an encrypted port answers in plain");
     cluster.wait_ready(0);

@@ -271,16 +271,3 @@ fn a_backup_schedule_without_a_folder_is_reported() {
     assert_warns(&cluster, "settings set --backup-every 2h", &[]);
     assert!(!is_reported(&cluster));
 }
-
-#[test]
-fn overruling_a_gate_warns_of_old_agents() {
-    let cluster = Cluster::licensed(1);
-    assert_warns(&cluster, "pool create web --quota 1GB --slave web@* --warn-only", &[]);
-
-    let report = json!({"slave": "web@a", "epoch": "A-usage", "sequence": 1, "rows": [{"bytes": 1}]});
-    cluster.write("POST", "/api/v1/usage", &report);
-    fs::write(cluster.path("file.toml"), "[pools.shop]\nquota = '1GB'\nwarn_only = true\n").unwrap();
-    for line in ["pool edit web --warn-only", "pool open web", "config apply file.toml --yes"] {
-        assert_warns(&cluster, line, &["reports for slave web@a"]);
-    }
-}

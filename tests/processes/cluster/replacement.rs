@@ -66,7 +66,7 @@ fn without_a_majority_errors_and_status_lead_to_the_page_on_recovery() {
         wait_for_text("hint: start the nodes", || cluster.run("status").text());
 
         cluster.run("status").exits(5).prints_to_stdout(PAGE);
-        for line in ["cluster status", "cluster remove n2 --yes", "cluster prepare --replace n2"] {
+        for line in ["cluster remove n2 --yes", "cluster prepare --replace n2"] {
             cluster.run(&format!("{line} --timeout 2s")).exits(5).prints_to_stderr(PAGE);
         }
     }

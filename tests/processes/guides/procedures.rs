@@ -81,8 +81,8 @@ fn testing_a_backup_changes_neither_the_running_cluster_nor_its_context() {
 
     let contexts = || fs::read_to_string(cluster.path("home/.config/quartermaster/contexts.toml")).unwrap();
     let journal = || {
-        let status = cluster.run("cluster status -o json").succeeds().json();
-        ["cluster_id", "applied_seq", "digest"].map(|field| status[field].clone())
+        let status = cluster.run("status -o json").succeeds().json();
+        ["cluster_id", "applied_seq", "digest"].map(|field| status["cluster"][field].clone())
     };
     let contexts_before = contexts();
     let journal_before = journal();

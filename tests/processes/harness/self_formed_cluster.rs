@@ -45,7 +45,7 @@ impl Cluster {
             let node = &self.nodes[index];
             wait_for("three voters", || {
                 node.ready()?;
-                let view = self.run_at(node, "cluster status -o json").into_result()?.json();
+                let view = self.run_at(node, "status -o json").into_result()?.json()["cluster"].take();
                 let members = view["members"].as_array().expect("a list of members");
                 let is_formed = members.len() == 3 && members.iter().all(|member| member["role"] != "learner");
                 if is_formed { Ok(view) } else { Err(view.to_string()) }

@@ -15,7 +15,7 @@ fn as_of_queries_show_earlier_state_and_print_its_time() {
     assert!(status["healthy"].is_null() && status["cluster"]["leader"].is_null(), "{status}");
     assert_eq!(status["attention"], cluster.get(0, &format!("/api/v1/attention?at={then}"))["items"]);
     let lists = "cluster group key license message pool role seat slave stack token user user-group".split(' ');
-    let others = ["status", "cluster status", "settings show", "usage history", "seat sessions"].map(str::to_owned);
+    let others = ["status", "settings show", "usage history", "seat sessions"].map(str::to_owned);
     for command in lists.map(|noun| format!("{noun} list")).chain(others) {
         as_of(&command).succeeds().prints_to_stderr(&format!("as of record {then}, "));
     }

@@ -39,7 +39,7 @@ fn a_queue_longer_than_the_connection_limit_harms_nobody() {
     let (cluster, _) = with_connections(1, 64);
     cluster.write("PATCH", "/api/v1/seats/sim", &json!({"place_ms": 15_000}));
     cluster.write("PATCH", "/api/v1/seats/cad", &json!({"lease_ms": 10_000}));
-    let fleet = quartermaster("bench fleet --jobs 100 --type sim --old-clients --warm-up 4s --measure 1h");
+    let fleet = quartermaster("bench fleet --jobs 100 --type sim --warm-up 4s --measure 1h");
     let _fleet = cluster.with_token("token", fleet).spawn();
     let ids = || {
         let all = wait_for("all jobs are queued", || {

@@ -282,10 +282,10 @@ fn a_local_account_becomes_a_persons_who_saves_a_login() {
     // The link to `staff` did not exist when she signed in.
     cluster.run("user-group link operators --provider corp --group staff").succeeds();
     cluster.run("user-group unlink operators --provider corp --group licensing").succeeds().does_not_print("jane");
-    as_jane("user whoami").succeeds().prints("operators");
+    as_jane("whoami").succeeds().prints("operators");
     cluster.run("user-group unlink operators --provider corp --group staff --dry-run").succeeds().prints("jane");
     cluster.run("user-group unlink operators --provider corp --group staff").succeeds();
-    as_jane("user whoami").fails();
+    as_jane("whoami").fails();
 
     cluster.install(&cluster.signed(&json!({"label": "seats", "seats": [{"type": "cad", "count": 1}]})));
     cluster.run("seat rules cad --allow user:jane").succeeds();

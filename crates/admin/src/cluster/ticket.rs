@@ -127,7 +127,8 @@ impl ServerCommand for Join {
         let joined = node::join(&ticket, &address, self.plain_peers, Instant::now() + context.client.timeout()).await;
         progress.finish_and_clear();
         joined.map_err(|error| {
-            let hint = "check that a member is reachable from here and that the ticket is still valid: quartermaster cluster status";
+            let hint =
+                "check that a member is reachable from here and that the ticket is still valid: quartermaster status";
             Failure::failed(error.to_string()).hint(hint)
         })?;
 

@@ -141,9 +141,6 @@ pub(crate) enum UserCommand {
         /// User name
         name: Option<String>,
     },
-    /// Show the current user and their permissions
-    #[command(hide = true, after_help = "Examples:\n  quartermaster user whoami")]
-    Whoami,
 }
 
 const COLUMNS: [Field; 8] = [
@@ -221,9 +218,14 @@ impl UserCommand {
             }
             UserCommand::Delete { name, yes } => delete(context, &client, &name, yes).await,
             UserCommand::Rights { name } => show_rights(out, &client, name).await,
-            UserCommand::Whoami => out.one(&client.send(Request::whoami()).await?.json()?, &WHOAMI),
         }
     }
+}
+
+/// Shows the current user and their permissions.
+pub(crate) async fn whoami(context: &Context) -> Result<(), Failure> {
+    let identity = context.client.connect()?.send(Request::whoami()).await?.json()?;
+    context.out.one(&identity, &WHOAMI)
 }
 
 /// Applies the changes. An edit of the roles starts over if someone else changes the user at the same time.

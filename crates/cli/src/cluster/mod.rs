@@ -56,9 +56,6 @@ pub(super) enum ClusterCommand<S: Server> {
     Restore(S::Restore),
     /// Recover from one surviving disk when a majority of the nodes is permanently lost (offline)
     Rescue(S::Rescue),
-    /// Show the cluster and its members; exits with 5 if the cluster is not healthy
-    #[command(hide = true, after_help = "Examples:\n  quartermaster cluster status")]
-    Status,
     /// Print the site id that vendors issue licenses for: a hash of the CA's public key
     Site {
         /// Read the id from this CA certificate, such as operator/ca.pem, instead of from the cluster
@@ -140,7 +137,6 @@ impl<S: Server> ClusterCommand<S> {
             ClusterCommand::Rescue(rescue) => rescue.run(context).await,
             ClusterCommand::Ticket(ticket) => ticket.run(context).await,
             ClusterCommand::Join(join) => join.run(context).await,
-            ClusterCommand::Status => show(context).await,
             ClusterCommand::Site { file } => site(context, file.as_deref()).await,
             ClusterCommand::Members => {
                 let cluster = status::cluster(&context.client.connect()?).await?;
@@ -211,27 +207,6 @@ async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {
         }
     };
     context.out.either(&json!({ "site": site }), || format!("{}\n", print::plain(&site)))
-}
-
-async fn show(context: &Context) -> Result<(), Failure> {
-    let cluster = status::cluster(&context.client.connect()?).await?;
-    let members = cluster.rows(pointer!(Cluster.members));
-    const HEAD: [Field; 6] = [
-        ("Cluster", pointer!(Cluster.name), Kind::Plain),
-        ("Id", pointer!(Cluster.cluster_id), Kind::Plain),
-        ("Leader", pointer!(Cluster.leader), Kind::Plain),
-        ("Term", pointer!(Cluster.term), Kind::Plain),
-        ("Applied", pointer!(Cluster.applied_seq), Kind::Plain),
-        ("Digest", pointer!(Cluster.digest), Kind::Plain),
-    ];
-    context.out.either(&cluster.json, || {
-        if context.out.is_csv() {
-            context.out.table(members, &MEMBERS)
-        } else {
-            format!("{}\n{}", print::lines(&cluster.json, &HEAD), print::table(members, &MEMBERS))
-        }
-    })?;
-    status::check_health(&cluster)
 }
 
 /// Returns the id of the member with this id or name.

@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::health::kinds::OLD_AGENTS;
 use quartermaster_types::quantity::counted;
 use serde_json::{Value, json};
 
@@ -196,7 +195,7 @@ impl Apply {
         let passwords = inputs::passwords(&wanted, &current, dir)?;
         let objects = plan::objects(Goal { wanted: &wanted, current: &current, prune: &self.prune }, &passwords)?;
 
-        let mut warnings = side_effects(client, &current, &objects).await;
+        let mut warnings = side_effects(&current, &objects);
         for (name, binding) in bindings::in_file(&wanted) {
             if objects.steps.iter().any(|step| step.kind == Kind::Seats && step.name == *name) {
                 let reason = bind::obstacle(client, &binding).await;
@@ -209,17 +208,12 @@ impl Apply {
 }
 
 /// Returns the consequences of a plan that its steps do not show.
-async fn side_effects(client: &Client, current: &ClusterState, plan: &OrderedSteps) -> Vec<String> {
+fn side_effects(current: &ClusterState, plan: &OrderedSteps) -> Vec<String> {
     let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
     let mut warnings: Vec<String> = deleted
         .filter(|step| current.used_pools.contains(&step.name))
         .map(|step| format!("pool {} has usage today, which is not carried over to another pool", step.name))
         .collect();
-    // Old agents ignore a pool's `warn_only`, and would still stop its data.
-    let mut changes = plan.steps.iter().flat_map(|step| &step.changes);
-    if changes.any(|change| change.field == "warn_only" && change.after == true) {
-        warnings.extend(warnings::attention_warning(client, OLD_AGENTS).await);
-    }
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();
         warnings.push(format!("your own account will lose these permissions: {}", lost.join(", ")));

@@ -4,7 +4,7 @@ use clap::Args;
 use quartermaster_client::types::{GateOpening, Percent};
 use quartermaster_client::{Client, Request};
 
-use super::{Context, Failure, pool, warnings};
+use super::{Context, Failure, pool};
 
 #[derive(Debug, Args)]
 pub(super) struct GateArgs {
@@ -30,11 +30,8 @@ pub(super) struct GateSettings {
 }
 
 impl GateArgs {
-    /// Returns the settings for a request, and warns about agents that would ignore `--warn-only`.
-    pub(super) async fn into_settings(self, client: &Client) -> GateSettings {
-        if self.warn_only {
-            warnings::old_agents(client).await;
-        }
+    /// Returns the settings for a request.
+    pub(super) fn into_settings(self) -> GateSettings {
         let warn_only = (self.warn_only || self.enforce).then_some(self.warn_only);
         GateSettings { near_at: self.near_at, close_at: self.close_at, warn_only }
     }
@@ -61,7 +58,6 @@ impl Open {
         }
 
         let pool = client.send(Request::open_gate(&self.name, &GateOpening { until: self.until })).await?.json()?;
-        warnings::old_agents(client).await;
         context.out.one(&pool, &pool::FIELDS)
     }
 }

@@ -197,7 +197,7 @@ impl PoolCommand {
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
-                let GateSettings { near_at, close_at, warn_only } = gate.into_settings(&client).await;
+                let GateSettings { near_at, close_at, warn_only } = gate.into_settings();
                 let description = description.unwrap_or_default();
                 let slaves = resolve_slaves(&client, slaves).await?;
                 let request = Request::create_pool(&NewPool {
@@ -214,7 +214,7 @@ impl PoolCommand {
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
             PoolCommand::Edit { name, quota, slaves, mode, no_slaves, description, owner, no_owner, gate, replay } => {
-                let GateSettings { near_at, close_at, warn_only } = gate.into_settings(&client).await;
+                let GateSettings { near_at, close_at, warn_only } = gate.into_settings();
                 // `None` leaves the owner unchanged, and `Some(None)` removes it.
                 let owner = (no_owner || owner.is_some()).then_some(owner);
                 let mut changes = PoolChanges {

@@ -35,7 +35,7 @@ pub(crate) fn node_client(
     let new_builder = || {
         let builder =
             super::builder(proxy)?.connector_layer(tower_layer::layer_fn(Connector)).local_address(simulation.address);
-        Ok(if simulation.keeps_connections { builder } else { builder.pool_idle_timeout(IDLE_TIMEOUT) })
+        Ok(builder.pool_idle_timeout(IDLE_TIMEOUT))
     };
     build(new_builder, ca_pem, server_name, needs_tls)
 }

@@ -279,8 +279,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     fn is_near_front(&self) -> bool {
         let position = self.seat.as_ref().and_then(|seat| seat.position).unwrap_or_default();
         // The client is near if its next advance, even at twice the size of the last one, could take it to
-        // `MAX_CONNECTED_POSITION`. A client that simulates version 0.4 keeps its connection at any position.
-        position <= MAX_CONNECTED_POSITION + 2 * self.advance || self.client.inner.keeps_connections
+        // `MAX_CONNECTED_POSITION`.
+        position <= MAX_CONNECTED_POSITION + 2 * self.advance
     }
 
     /// Waits without a connection. The jitter spreads out the heartbeats of jobs that were all started together.

@@ -274,7 +274,6 @@ const POOLS: &[Action] = &[
         ],
         effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode.",
         then: NextStep::Page("pool"),
-        flow: Flow::Gate,
         ..action(ActionId::EditGate, "Edit gate", "Edit gate", "editPool")
     },
     Action {
@@ -287,7 +286,6 @@ const POOLS: &[Action] = &[
         )],
         effect: "The pool's logs pass even if its budget is spent, and still count against the license.",
         then: NextStep::Page("pool"),
-        flow: Flow::Gate,
         ..action(ActionId::OpenGate, "Open gate", "Open gate", "openGate")
     },
     Action {

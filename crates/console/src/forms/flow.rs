@@ -1,12 +1,11 @@
 //! What some forms do beyond sending their fields. A [`Draft`](super::Draft) asks its action's flow at each step.
 
-use quartermaster_presentation::health::kinds::OLD_AGENTS;
 use serde_json::Value;
 
 use super::issuing::Purpose;
 use super::{Values, password, preview, token};
 use crate::api::{Call, Result};
-use crate::view::{Block, Input, Notice, Tone, sentence};
+use crate::view::{Block, Input, Notice};
 use crate::visit::Visit;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -20,8 +19,6 @@ pub(super) enum Flow {
     NewUser,
     /// Sets another user's password as for a new user, or the user's own, which requires the old one.
     Password,
-    /// Changes a gate, which old agents would ignore.
-    Gate,
     /// Binds a seat type to the source and feature that the link to the form names.
     Binding,
     /// Changes the cluster's settings, which can delete data.
@@ -46,10 +43,6 @@ impl Flow {
     pub(super) fn notice(self, visit: &Visit) -> Option<Notice> {
         match self {
             Flow::Token => token::notice(visit),
-            Flow::Gate => {
-                let old_agents = visit.attention.iter().flatten().find(|item| OLD_AGENTS.includes(item))?;
-                Some(Notice::new(Tone::Warning, sentence(&old_agents.text)))
-            }
             _ => None,
         }
     }

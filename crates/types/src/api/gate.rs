@@ -10,10 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
 
-/// The warning for anyone who opens a gate or makes it warn-only while there are such agents.
-pub const OLD_AGENTS_WARNING: &str =
-    "agents of version 0.4 ignore openings and the warn-only mode, and still close at their own threshold";
-
 /// A share of a budget in hundredths of a percent. It is serialized as a percentage, such as `"98%"` or `"99.5%"`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Percent(pub u64);

@@ -61,17 +61,3 @@ async fn a_closed_gate_is_shown_and_can_be_opened() {
     desk.send(&desk.get("/ui/do/cancel-opening?name=shop").await, &[]).await.is(303, "");
     desk.get("/ui/pool?name=shop").await.is(200, "Gate: warn only");
 }
-
-#[tokio::test]
-async fn the_gate_forms_warn_of_an_old_agent_until_it_is_upgraded() {
-    let desk = Desk::new().await;
-    for (epoch, is_old) in [("A-usage", true), ("qm-transient:A", false)] {
-        desk.api("POST", "usage", json!({"slave": "web@a", "epoch": epoch, "sequence": 1, "rows": [{"bytes": 1}]}))
-            .await;
-        for action in ["open-gate", "edit-gate"] {
-            let form = desk.get(&format!("/ui/do/{action}?name=web")).await;
-            let main = form.text.split_once("<main").unwrap().1;
-            assert_eq!(main.contains("version 0.4 ignore"), is_old, "{main}");
-        }
-    }
-}

@@ -64,8 +64,6 @@ pub(super) struct Agent<'a> {
     client: Client,
     host: String,
     slaves: Vec<String>,
-    /// Whether to behave like version 0.5, whose identifiers are UUIDs.
-    is_old: bool,
 }
 
 impl Agent<'_> {
@@ -83,9 +81,8 @@ impl Agent<'_> {
         };
         let slaves =
             if options.gates { TEAMS.map(|team| format!("{team}@{host}")).to_vec() } else { vec![host.clone()] };
-        let is_old = options.old_agents || options.old_clients;
         let client = run.client(number)?.with_random_start();
-        let agent = Agent { run, client, host, slaves, is_old };
+        let agent = Agent { run, client, host, slaves };
 
         if options.gates {
             tokio::try_join!(agent.report_loop(), agent.gate_loop(), agent.check_in_loop())?;
@@ -96,10 +93,6 @@ impl Agent<'_> {
         // Dropping the client would close its connection earlier than a real agent does.
         sleep_until(run.end).await;
         Ok(())
-    }
-
-    fn new_id(&self) -> String {
-        if self.is_old { Uuid::new_v4().to_string() } else { short_id::random() }
     }
 
     /// Returns a report for each slave. Its source is a log pipeline's metric if the agent has a gate, and otherwise a
@@ -129,7 +122,7 @@ impl Agent<'_> {
     async fn report_loop(&self) -> Result<(), Failure> {
         let has_gate = self.run.options.gates;
         // The prefix marks a team's slave as transient, which lets the cluster remove it once it stops reporting.
-        let epoch = format!("{}{}", if has_gate { EPOCH_PREFIX } else { "" }, self.new_id());
+        let epoch = format!("{}{}", if has_gate { EPOCH_PREFIX } else { "" }, short_id::random());
         // As in the real agent, a team's sequence numbers start at the current time.
         let mut sequence = if has_gate { crate::now().0 } else { 1 };
 
@@ -153,7 +146,7 @@ impl Agent<'_> {
         // A real agent skips clusters that a restore has superseded. A simulated one knows of none.
         let clusters_to_skip = Arc::default();
         loop {
-            let request = Request::report(reports).key(self.new_id());
+            let request = Request::report(reports).key(short_id::random());
             let delivery = Box::pin(self.client.deliver_usage(request, reports.len(), &clusters_to_skip)).await;
             let response = delivery.map(|delivery| delivery.response);
             let next = Instant::now() + pace.after(&response);
@@ -188,13 +181,13 @@ impl Agent<'_> {
     }
 
     async fn check_in_loop(&self) -> Result<(), Failure> {
-        let check_in = AgentCheckIn { host: self.host.clone(), id: self.new_id(), ..AgentCheckIn::default() };
+        let check_in = AgentCheckIn { host: self.host.clone(), id: short_id::random(), ..AgentCheckIn::default() };
         // The first check-in comes after a random delay. A real agent's check-ins are not in step with its other
         // requests either, so they share a connection only by chance.
         let mut next = Instant::now() + CHECK_IN_INTERVAL * random_below(1_000) / 1_000;
         while next < self.run.end {
             sleep_until(next).await;
-            let result = Box::pin(self.client.send(Request::check_in_agent(&check_in).key(self.new_id()))).await;
+            let result = Box::pin(self.client.send(Request::check_in_agent(&check_in).key(short_id::random()))).await;
             self.count_check(result.err())?;
             next = Instant::now() + CHECK_IN_INTERVAL;
         }

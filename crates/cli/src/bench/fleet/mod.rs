@@ -28,7 +28,7 @@ const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
 const EXAMPLES: &str = "\
 Examples:
   quartermaster bench fleet --jobs 22000 --type sim --measure 10m
-  quartermaster bench fleet --agents 100000 --addresses 200 --old-clients
+  quartermaster bench fleet --agents 100000 --addresses 200
   quartermaster bench fleet --agents 6000 --hosts hosts.txt --gates
 
 This command takes real seats and records real usage. Never run it against a production cluster.";
@@ -54,18 +54,12 @@ pub(crate) struct Fleet {
     /// File with one line for each agent: its host name, a space, and the token of its account
     #[arg(long, value_name = "FILE", conflicts_with_all = ["accounts", "jobs"])]
     hosts: Option<PathBuf>,
-    /// Behave like the agents of version 0.5, whose identifiers are UUIDs; implied by --old-clients
-    #[arg(long)]
-    old_agents: bool,
     /// Spread the clients over the users USER-0, USER-1 and so on, which all have the given password
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     accounts: Option<u32>,
     /// Spread the clients over this many loopback addresses; the nodes must run on this machine
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=MAX_CLIENTS))]
     addresses: Option<u32>,
-    /// Behave like version 0.4, which keeps its connections, and whose jobs all start at the first node
-    #[arg(long)]
-    old_clients: bool,
     /// Time over which the clients start, before the measurement
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "1m")]
     warm_up: Duration,
@@ -168,7 +162,7 @@ impl Run {
         }
         let address =
             self.options.addresses.map(|count| Ipv4Addr::from(FIRST_ADDRESS.to_bits() + number % count).into());
-        Ok(Client::simulated(config, None, Simulation { address, keeps_connections: self.options.old_clients })?)
+        Ok(Client::simulated(config, None, Simulation { address })?)
     }
 
     fn record(&self, result: Result<(), Failure>) {
@@ -206,8 +200,7 @@ impl Run {
         request.client = format!("bench job {number}");
 
         while Instant::now() < self.end {
-            let client = self.client(number)?;
-            let client = if self.options.old_clients { client } else { client.with_random_start() };
+            let client = self.client(number)?.with_random_start();
             let count_lost_places =
                 |text: &str| self.outcome.borrow_mut().lost_places += u64::from(text == PLACE_EXPIRED);
             let mut seat =

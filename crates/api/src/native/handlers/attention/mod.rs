@@ -85,7 +85,6 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         items.extend(silence::silent_slaves(state, scope));
         items.extend(missing_data::attention(state, scope));
         items.extend(agent::attention(state, scope));
-        items.extend(agent::outdated(state));
     }
 
     items.extend(attention::items(state, has_leader, scope));

@@ -7,7 +7,6 @@ use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::gate::agent::{Agent, AgentKey, CheckIn, Problems, ReportedGate};
 use quartermaster_core::domain::gate::enforcement::GateState;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data::troubled_agents;
@@ -18,13 +17,7 @@ use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
-use crate::native::schema::{AttentionItem, OLD_AGENTS_WARNING, Severity, Topic};
-
-/// The search for outdated agents skips slaves that have not reported for this long, because their agents may have been
-/// upgraded since.
-const MAX_IDLE_MS: u64 = 86_400_000;
-/// Maximum number of slaves that the search for outdated agents examines. It runs for every page of the console.
-const MAX_EXAMINED: usize = 50_000;
+use crate::native::schema::{AttentionItem, Severity, Topic};
 
 pub(in crate::native) async fn check_in(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::AgentCheckIn>().await?;
@@ -114,18 +107,4 @@ pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<Atte
             .next("check the agent on that host, or forget it if the host is gone", "agent list")
             .about(host)
     })
-}
-
-/// Returns a note for `status` if an agent of version 0.4 reports for a team. Such an agent does not check in, so it is
-/// recognized by its reports: only that version gives a `TEAM@HOST` slave an epoch (a series of report numbers) whose
-/// name ends in `-usage`.
-pub(in crate::native) fn outdated(state: &State) -> Option<AttentionItem> {
-    let is_outdated = |slave: &Slave| {
-        slave.id.contains('@') && slave.epochs.last().is_some_and(|epoch| epoch.name.ends_with("-usage"))
-    };
-    let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
-    let slave = active.take(MAX_EXAMINED).find(|slave| is_outdated(slave))?;
-
-    let text = format!("{OLD_AGENTS_WARNING}; one of them reports for slave {}", slave.id);
-    Some(item(Severity::Info, Topic::Slave, kinds::OLD_AGENTS, text).next("upgrade those agents", "").about(&slave.id))
 }
