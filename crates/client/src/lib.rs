@@ -142,7 +142,6 @@ use reqwest::header::HeaderValue;
 pub use seat::{JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
 #[doc(hidden)]
 pub use seat::{PLACE_EXPIRED, supervised};
-pub use send::ANSWER_BYTES;
 pub use statement::{Period, StatementScope};
 #[doc(hidden)]
 pub use usage::Delivery;
@@ -161,14 +160,9 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of nodes in a list: more are a mistake, and each costs an attempt.
 pub const MAX_NODES: usize = 32;
 /// Maximum size of a response in bytes.
-pub const MAX_RESPONSE_BYTES: usize = ANSWER_BYTES;
+pub const MAX_RESPONSE_BYTES: usize = 512 << 20;
 /// Maximum size of a seat proof in bytes.
 pub const MAX_PROOF_BYTES: usize = PROOF_BYTES;
-
-/// The original name of [`UNREACHABLE_TIMEOUT`].
-pub const UNREACHABLE_PATIENCE: Duration = UNREACHABLE_TIMEOUT;
-/// The original name of [`MAX_NODES`].
-pub const NODES: usize = MAX_NODES;
 
 /// A secret that is never printed, neither by `Debug` nor in errors.
 #[derive(Clone, PartialEq, Eq)]
@@ -450,12 +444,6 @@ impl Client {
         let random = usize::from(self.random());
         self.prefer(random % self.inner.nodes.len());
         self
-    }
-
-    /// The original name of [`Client::with_random_start`].
-    #[must_use]
-    pub fn begin_anywhere(self) -> Client {
-        self.with_random_start()
     }
 
     /// A client with the same settings that uses only `node`.

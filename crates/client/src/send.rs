@@ -24,11 +24,9 @@ use super::http::read_body;
 use super::past::OUTDATED;
 use super::{
     ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, Attempt, AttemptKind, CONNECT_TIMEOUT, Client, ClientError,
-    Credential, NextReading, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
+    Credential, MAX_RESPONSE_BYTES, NextReading, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
 };
 
-/// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
-pub const ANSWER_BYTES: usize = 512 << 20;
 /// Delay after every node has failed once. It doubles with each round, up to [`MAX_BACKOFF`].
 const MIN_BACKOFF: Duration = Duration::from_millis(25);
 /// Maximum delay between rounds. An election takes less time than this.
@@ -457,7 +455,7 @@ impl Client {
         if request.is_download && head.is_success() {
             return Ok(Response { unread: Some(Box::new(response)), ..head });
         }
-        let body = timeout_at(deadline, read_body(response, ANSWER_BYTES))
+        let body = timeout_at(deadline, read_body(response, MAX_RESPONSE_BYTES))
             .await
             .map_err(|_elapsed| Failure::Interrupted("timed out while reading the response".to_owned()))??;
         Ok(Response { body: body.into(), ..head })

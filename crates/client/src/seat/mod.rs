@@ -271,14 +271,6 @@ impl Seat {
         let _has_ended = self.stop.send(end);
         self.task.await.unwrap_or_else(|error| Err(ClientError::Config(error.to_string())))
     }
-
-    /// The same as [`Seat::release`].
-    ///
-    /// # Errors
-    /// See [`Seat::release`].
-    pub async fn give_back(self) -> Result<(), ClientError> {
-        self.release().await
-    }
 }
 
 impl Client {

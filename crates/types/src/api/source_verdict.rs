@@ -87,23 +87,6 @@ impl SourceReading {
         let SourceReport { kind, day, licenses, meters, problem } = report;
         SourceReading { kind, day, licenses, meters, problem, verdict, holders: None, survey: None }
     }
-
-    /// Returns the reading for a cluster that cannot store verdicts. A bad verdict becomes the reading's problem, so
-    /// that the source does not appear healthy, and estimates are dropped, because they would appear to be exact.
-    #[must_use]
-    pub fn without_verdict(mut self) -> SourceReading {
-        let Some(verdict) = self.verdict.take() else { return self };
-        for meter in self.meters.iter_mut().flatten().filter(|meter| verdict.estimated.contains(&meter.name)) {
-            meter.used = None;
-        }
-
-        if verdict.unlicensed {
-            self.problem.get_or_insert(SourceProblem::Unlicensed);
-        } else if verdict.violation {
-            self.problem.get_or_insert(SourceProblem::Violation);
-        }
-        self
-    }
 }
 
 impl std::fmt::Display for SourceWarnings {
