@@ -354,6 +354,7 @@ tests:
       - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n3",license="removed",stack="enterprise"}', values: '60x90' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '0x90' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n3",state="silent"}', values: '4x90' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n3",pool="web",slave="web-1",slave_name="web-1"}', values: '1x90' }
       - { series: 'up{job="quartermaster",cluster="c1",instance="n1"}', values: '1x90' }
     promql_expr_test:
       - { expr: 'ALERTS{alertstate="firing"}', eval_time: 80m }
@@ -365,6 +366,7 @@ tests:
       - { series: 'quartermaster_stack_used_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise"}', values: '95x40' }
       - { series: 'quartermaster_stack_quota_bytes{job="quartermaster",cluster="c1",instance="n1",stack="enterprise"}', values: '100x40' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '0x12 4x30' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",slave_name="web-1"}', values: '_x13 1x30' }
     alert_rule_test:
       - eval_time: 30m
         alertname: StackNearQuota
@@ -569,8 +571,8 @@ tests:
   - name: denied logins
     interval: 1m
     input_series:
-      - { series: 'quartermaster_seat_checkouts_total{job="quartermaster",cluster="c1",instance="n1",product="enterprise-workstation",result="denied",reason="no_seats"}', values: '0x5 0+1x30' }
-      - { series: 'quartermaster_seat_checkouts_total{job="quartermaster",cluster="c1",instance="n1",product="enterprise-workstation",result="denied",reason="rules"}', values: '0+5x40' }
+      - { series: 'quartermaster_seat_denials_total{job="quartermaster",cluster="c1",instance="n1",product="enterprise-workstation",reason="no_seats"}', values: '0x5 0+1x30' }
+      - { series: 'quartermaster_seat_denials_total{job="quartermaster",cluster="c1",instance="n1",product="enterprise-workstation",reason="rules"}', values: '0+5x40' }
     alert_rule_test:
       - { eval_time: 5m, alertname: SeatCheckoutsDenied }
       - eval_time: 30m
@@ -606,30 +608,16 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: queued }
             exp_annotations: { summary: 100% of the queued seats are unavailable, runbook_url: docs/reference/alerts.md#seatsnearlygone }
-  - name: silent slaves are named although one node is older
-    interval: 1m
-    input_series:
-      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x40' }
-      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x40' }
-      - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '41x40' }
-      - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n2",state="silent"}', values: '41x40' }
-      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",slave_name="web-1"}', values: '1x40' }
-    alert_rule_test:
-      - eval_time: 30m
-        alertname: SlavesSilent
-        exp_alerts:
-          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1, slave_name: web-1 }
-            exp_annotations: { summary: Slave web-1 has stopped reporting, description: "Silent slaves in all pools: 41.", runbook_url: docs/reference/alerts.md#slavessilent }
-  - name: a slave has one alert although only one node exports its name
+  - name: a slave has one alert although every node exports it
     interval: 1m
     input_series:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x40' }
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x40' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '1x40' }
       - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="4F2C",slave_name="idx-1"}', values: '1x40' }
-      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n2",pool="web",slave="4F2C"}', values: '1x40' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n2",pool="web",slave="4F2C",slave_name="idx-1"}', values: '1x40' }
       - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="4F2C",reason="gap",slave_name="idx-1"}', values: '1x40' }
-      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n2",pool="web",slave="4F2C",reason="gap"}', values: '1x40' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n2",pool="web",slave="4F2C",reason="gap",slave_name="idx-1"}', values: '1x40' }
     alert_rule_test:
       - eval_time: 35m
         alertname: SlavesSilent
@@ -645,7 +633,8 @@ tests:
     interval: 1m
     input_series:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="bad",instance="n1"}', values: '1x40' }
-      - { series: 'quartermaster_slaves{job="quartermaster",cluster="bad",instance="n1",state="silent"}', values: '2x40' }
+      - { series: 'quartermaster_slaves{job="quartermaster",cluster="bad",instance="n1",state="silent"}', values: '41x40' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="bad",instance="n1",pool="web",slave="web-1",slave_name="web-1"}', values: '1x40' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="bad",instance="n1",state="orphan"}', values: '3x40' }
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="good",instance="n1"}', values: '1x40' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="good",instance="n1",state="active"}', values: '5x40' }
@@ -655,21 +644,19 @@ tests:
       - eval_time: 30m
         alertname: SlavesSilent
         exp_alerts:
-          - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 2 slaves have stopped reporting, description: "Silent slaves in all pools: 2.", runbook_url: docs/reference/alerts.md#slavessilent }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: bad, pool: web, slave: web-1, slave_name: web-1 }
+            exp_annotations: { summary: Slave web-1 has stopped reporting, description: "Silent slaves in all pools: 41.", runbook_url: docs/reference/alerts.md#slavessilent }
       - eval_time: 30m
         alertname: SlavesOrphaned
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
             exp_annotations: { summary: 3 slaves do not belong to any pool, runbook_url: docs/reference/alerts.md#slavesorphaned }
   # When clocks are set back, a day has 25 hours, and after a change from UTC to New York, 29. A node that was cut off stays
-  # on its old day. The clusters `bad` and `good` run 0.1, which does not export the end of the day.
+  # on its old day.
   - name: the license day
     interval: 1m
     input_series:
-      - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="bad",instance="n1"}', values: '-90000x40' }
-      - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="good",instance="n1"}', values: '-88200x40' }
-      - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="good",instance="n2"}', values: '-900000x40' }
+      - { series: 'quartermaster_day_ends_timestamp_seconds{job="quartermaster",cluster="good",instance="n1"}', values: '-1800x40' }
       - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="new-york",instance="n1"}', values: '-100800x40' }
       - { series: 'quartermaster_day_ends_timestamp_seconds{job="quartermaster",cluster="new-york",instance="n1"}', values: '3600x40' }
       - { series: 'quartermaster_day_ends_timestamp_seconds{job="quartermaster",cluster="new-york",instance="n2"}', values: '-900000x40' }
@@ -679,8 +666,6 @@ tests:
       - eval_time: 30m
         alertname: DayRolloverMissed
         exp_alerts:
-          - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The license day should have ended 1h 30m 0s ago, runbook_url: docs/reference/alerts.md#dayrollovermissed }
           - exp_labels: { severity: critical, job: quartermaster, cluster: overdue }
             exp_annotations: { summary: The license day should have ended 2h 30m 0s ago, runbook_url: docs/reference/alerts.md#dayrollovermissed }
   # A node's own labels `cluster` and `bdb` are Redis Enterprise's; Prometheus keeps them as exported_cluster and bdb.
@@ -1291,20 +1276,20 @@ tests:
     interval: 1m
     input_series:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x60 0x10' }
-      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",reason="unreadable"}', values: '1x40 stale' }
-      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-1",reason="gap"}', values: '_x20 1x50' }
-      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-2",reason="silent"}', values: '1x70' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",slave_name="web-1",reason="unreadable"}', values: '1x40 stale' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-1",slave_name="shop-1",reason="gap"}', values: '_x20 1x50' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-2",slave_name="shop-2",reason="silent"}', values: '1x70' }
     alert_rule_test:
       - { eval_time: 25m, alertname: UsageDataMissing, exp_alerts: [] }
       - eval_time: 35m
         alertname: UsageDataMissing
         exp_alerts:
-          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1, reason: unreadable }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1, slave_name: web-1, reason: unreadable }
             exp_annotations: { summary: "Slave web-1 lacks usage data (unreadable)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
       - eval_time: 55m
         alertname: UsageDataMissing
         exp_alerts:
-          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: shop, slave: shop-1, reason: gap }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: shop, slave: shop-1, slave_name: shop-1, reason: gap }
             exp_annotations: { summary: "Slave shop-1 lacks usage data (gap)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
       - { eval_time: 65m, alertname: UsageDataMissing, exp_alerts: [] }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.

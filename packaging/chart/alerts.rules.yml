@@ -317,8 +317,8 @@ groups:
             agents [ephemeral](budgets.md#agents-and-teams-that-come-and-go).
 
                 quartermaster agent forget HOST
-      # Idle reservations are intended, so a type that has some and no queue is judged by its seats in use. So are
-      # the types of nodes before 0.6. A type with only a few seats is often full, so it also needs a queue.
+      # Idle reservations are intended, so a type that has some and no queue is judged by its seats in use. A type
+      # with only a few seats is often full, so it also needs a queue.
       - alert: SeatsNearlyGone
         expr: >-
           ((quartermaster:seats_unavailable:ratio >= 0.9 unless max by (job, cluster, namespace, service, product) (quartermaster_seats_kept > 0 and quartermaster_seats_waiting == 0 and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)) or quartermaster:seats_in_use:ratio >= 0.9)
@@ -342,11 +342,9 @@ groups:
 
             For a type that is [bound to another license server](../guides/flexnet.md), this alert also counts the seats that others use, have
             reserved or are waiting for at that server. `source holders TYPE` lists them.
-      # Every node counts the denials of the whole cluster. Nodes before 0.8 only count the checkouts that they handle.
+      # Every node counts the denials of the whole cluster.
       - alert: SeatCheckoutsDenied
-        expr: >-
-          max by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_denials_total{reason!="rules"}[15m])) > 0
-          or sum by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_checkouts_total{result="denied",reason=~"no_seats|no_workers|expired"}[15m])) > 0
+        expr: max by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_denials_total{reason!="rules"}[15m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -382,19 +380,14 @@ groups:
             While the reading is stale, two metrics are absent: `quartermaster_seats_outside`, the seats that others hold, and
             `quartermaster_seats_unmatched`, the seats that jobs hold but that the server does not list on their hosts.
       # Without a majority, no slave can report, so all of them would appear silent. The value is the cluster's total.
-      # Nodes before 0.8 export no names, and get one alert for all slaves. Those of 0.8 export no `slave_name`, so their
-      # series only count if no newer node has one for the same slave.
       - alert: SlavesSilent
         expr: >-
-          max by (job, cluster, namespace, service, pool, slave, slave_name) (
-            (quartermaster_slave_silent{slave_name!=""} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
-            or on (job, cluster, namespace, service, slave) (quartermaster_slave_silent and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1))
+          max by (job, cluster, namespace, service, pool, slave, slave_name) (quartermaster_slave_silent and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
           * on (job, cluster, namespace, service) group_left () max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
-          or on (job, cluster, namespace, service) max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ with or $labels.slave_name $labels.slave }}Slave {{ . }}{{ if and $labels.slave_name (ne $labels.slave_name $labels.slave) }} (id {{ $labels.slave }}){{ end }} has{{ else }}{{ $value }} slaves have{{ end }} stopped reporting"
+          summary: Slave {{ $labels.slave_name }}{{ if ne $labels.slave_name $labels.slave }} (id {{ $labels.slave }}){{ end }} has stopped reporting
           description: 'Silent slaves in all pools: {{ $value | printf "%.0f" }}.'
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#slavessilent'
           runbook_text: |
@@ -405,8 +398,7 @@ groups:
             usage is not billed. [Send it again](reporting.md) with a new `--epoch`.
 
             If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
-            A slave named `TEAM@HOST` only falls silent with
-            [older agents](versions.md#older-agents-and-clients) or before an upgrade is finalized.
+            The slaves that an agent reports for teams, `TEAM@HOST`, do not fall silent; see [AgentSilent](#agentsilent).
 
             If a slave is gone for good, remove it; its past usage stays in the totals. Send the period's bills first, because
             statements then no longer say that its data may be missing. A slave that has reported usage today cannot be removed
@@ -415,14 +407,11 @@ groups:
                 quartermaster slave forget SLAVE
                 quartermaster slave forget --silent-for DURATION
       - alert: UsageDataMissing
-        expr: >-
-          max by (job, cluster, namespace, service, pool, slave, slave_name, reason) (
-            (quartermaster_slave_missing_data{reason!="silent",slave_name!=""} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
-            or on (job, cluster, namespace, service, slave, reason) (quartermaster_slave_missing_data{reason!="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1))
+        expr: max by (job, cluster, namespace, service, pool, slave, slave_name, reason) (quartermaster_slave_missing_data{reason!="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Slave {{ or $labels.slave_name $labels.slave }}{{ if and $labels.slave_name (ne $labels.slave_name $labels.slave) }} (id {{ $labels.slave }}){{ end }} lacks usage data ({{ $labels.reason }})
+          summary: Slave {{ $labels.slave_name }}{{ if ne $labels.slave_name $labels.slave }} (id {{ $labels.slave }}){{ end }} lacks usage data ({{ $labels.reason }})
           description: Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#usagedatamissing'
           runbook_text: |
@@ -441,9 +430,9 @@ groups:
             one pool accept all remaining slaves with `--slave '*'`:
 
                 quartermaster pool edit POOL --append --slave SLAVE
-      # A change of time zone can make a day much longer than 24 hours. Nodes of 0.1 export only the start of the day.
+      # A change of time zone can make a day much longer than 24 hours.
       - alert: DayRolloverMissed
-        expr: time() - max by (job, cluster, namespace, service) (quartermaster_day_ends_timestamp_seconds or quartermaster_day_rollover_timestamp_seconds + 86400) > 3600
+        expr: time() - max by (job, cluster, namespace, service) (quartermaster_day_ends_timestamp_seconds) > 3600
         for: 15m
         labels: { severity: critical }
         annotations:
@@ -895,7 +884,7 @@ groups:
 
             | cause | what to do |
             |---|---|
-            | `quartermaster_http_connections` is over half of the limit in the log's `process limits` line | upgrade [older clients](versions.md#older-agents-and-clients), and give each client the addresses of all nodes. Raise the limit on open files and `connections` |
+            | `quartermaster_http_connections` is over half of the limit in the log's `process limits` line | give each client the addresses of all nodes. Raise the limit on open files and `connections` |
             | most clients share the address of a proxy or NAT gateway | raise `connections_per_address` |
             | connections arrive faster than the CPU can serve them | add cores, or raise the cluster's report interval |
             | many agents with their own passwords return after a restart | wait, because each node checks each password only once |
