@@ -1,4 +1,4 @@
-"""scripts/campaign: kill, pause or restart nodes under load, many times; nothing acknowledged may be lost or doubled."""
+"""scripts/soak: kill, pause or restart nodes under load, many times; nothing acknowledged may be lost or doubled."""
 
 import argparse
 import os

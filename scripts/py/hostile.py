@@ -1,4 +1,4 @@
-"""scripts/campaign hostile: bad requests of every kind, many thousand; no 5xx, no hang, no growth.
+"""scripts/soak hostile: bad requests of every kind, many thousand; no 5xx, no hang, no growth.
 
 Each kind is sent over a connection of its own, as hostile clients do. What comes back is a 4xx or a close, in time, and
 in a dialect's paths a 4xx in that dialect's shape; the node's resident memory must reach a plateau: its last third may not

@@ -1,4 +1,4 @@
-"""Clusters of this machine: what scripts/cluster, demo and campaign share. Standard library only.
+"""Clusters of this machine: what scripts/cluster, demo and soak share. Standard library only.
 
 It starts and stops real nodes on loopback and speaks the public API; it knows nothing that an operator could not know.
 """

@@ -1,4 +1,4 @@
-"""scripts/campaign scale: what a million slaves cost: a report, memory, a restart, a new node, lists.
+"""scripts/soak scale: what a million slaves cost: a report, memory, a restart, a new node, lists.
 
 Each size has a cluster of its own: three nodes with plain HTTP on loopback, reports spread evenly at random over all slaves.
 They report in turn, one cluster at a time, and each round compares the sizes: a machine that others share is not as fast in

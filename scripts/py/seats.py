@@ -1,4 +1,4 @@
-"""scripts/campaign seats: many logins race for few seats through every node while the leader is killed, again and again.
+"""scripts/soak seats: many logins race for few seats through every node while the leader is killed, again and again.
 
 Exactly as many are granted as there are; each token is good on every node until its session ends and on none afterwards;
 those in line are served in order; nothing is lost or granted twice.

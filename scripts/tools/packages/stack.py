@@ -176,7 +176,7 @@ def main() -> None:
     stop = commands.add_parser("down", help="remove the containers, and keep the data")
     stop.add_argument("-v", "--volumes", action="store_true", help="delete the data, too")
     for command in (start, commands.add_parser("image", help="only build the images")):
-        command.add_argument("--pgo", "--release", action="store_true", help="as for scripts/package")
+        command.add_argument("--pgo", action="store_true", help="as for scripts/package")
     options = parser.parse_args()
     if binary := os.environ.get("QUARTERMASTER_BIN"):
         os.environ["QUARTERMASTER_BIN"] = os.path.abspath(binary)
