@@ -48,7 +48,7 @@ storage:
 rollout:
   # If false, Kubernetes replaces the pods itself, even if another pod is down. That can cause an outage.
   enabled: true
-  # Defaults to `image`. A version before 0.5 cannot be used.
+  # Defaults to `image`.
   image: ""
   # For example, to keep the pod out of a service mesh.
   podAnnotations: {}

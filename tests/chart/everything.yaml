@@ -4,6 +4,7 @@ settings:
   extra_listen: ["[::]:9200"]
   drain_timeout_ms: 1000000
   drop_when_full: false
+  hold_upgrade: true
   request_threads: 0
 tlsServerName: licenses.example
 rollout:

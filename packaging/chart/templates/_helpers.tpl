@@ -25,30 +25,13 @@ app.kubernetes.io/instance: {{ (index . 0).Release.Name | quote }}
 {{ merge (index . 0 | fromYaml) (index . 1 | default dict) | toYaml }}
 {{- end }}
 
-{{/* Not empty if the given image's tag is a version before 0.4. */}}
-{{- define "quartermaster.isOldImage" -}}
-{{ regexFind ":v?0\\.[123]([.@-][^/]*)?$" . }}
-{{- end }}
-
 {{- define "quartermaster.peerPort" -}}
 {{ (.Values.settings).peer_listen | default "8090" | regexFind "[0-9]+$" }}
 {{- end }}
 
-{{/* The first of `rollout.image` and `image` whose tag is not a version before 0.5, or nothing. */}}
-{{- define "quartermaster.rolloutImage" -}}
-{{- $found := "" }}
-{{- range list (.Values.rollout).image .Values.image | compact }}
-{{- if not (or $found (regexMatch ":v?0\\.[1-4]([.@-][^/]*)?$" .)) }}{{ $found = . }}{{ end }}
-{{- end }}
-{{- $found }}
-{{- end }}
-
-{{/* `managed` (by the rollout pod), `held` (no image is new enough to run it) or `native`. */}}
-{{- define "quartermaster.rolloutMode" -}}
-{{- if not (dig "enabled" true (.Values.rollout | default dict)) }}native
-{{- else if not (include "quartermaster.rolloutImage" .) }}held
-{{- else }}managed
-{{- end }}
+{{/* Not empty if the rollout pod replaces outdated pods, instead of Kubernetes. */}}
+{{- define "quartermaster.hasRollout" -}}
+{{- if dig "enabled" true (.Values.rollout | default dict) }}true{{ end }}
 {{- end }}
 
 {{/* The part of the pod spec that the nodes, the rollout pod and Jobs share. */}}
@@ -103,8 +86,5 @@ resources:
   "priorityClassName" "podLabels" "dnsConfig" "extraVolumes" "extraVolumeMounts" "serviceMonitor" "prometheusRule" "job" }}
 {{- range keys $unknown | sortAlpha }}
 WARNING: unknown value {{ quote . }} is ignored; `helm show values` lists the chart's values.
-{{- end }}
-{{- if eq (include "quartermaster.rolloutMode" .) "held" }}
-WARNING: running pods will not be updated, because the image is older than 0.5. Set image or rollout.image to 0.5 or later.
 {{- end }}
 {{- end }}

@@ -53,10 +53,7 @@ left for the file system, the Raft log and the node's reserve.
 {{/* All other settings. They are environment variables, because those of the image would override a file. */}}
 {{- define "quartermaster.settingsEnv" -}}
 {{- $settings := dict "initial_retention_bytes" (include "quartermaster.retentionBytes" .) }}
-{{- /* Versions before 0.4 cannot listen on [::] if the kernel has no IPv6. */}}
-{{- if not (include "quartermaster.isOldImage" .Values.image) }}
 {{- $settings = merge $settings (dict "listen" "[::]:8089" "peer_listen" "[::]:8090" "metrics_listen" "[::]:8091") }}
-{{- end }}
 {{- range $name, $value := .Values.settings }}
 {{- if not (or (kindIs "invalid" $value) (include "quartermaster.isTable" $value)) }}
 {{- /* Helm parses numbers as floats, and would print a million as 1e+06. */}}

@@ -1,4 +1,4 @@
-{{- if eq (include "quartermaster.rolloutMode" .) "managed" }}
+{{- if include "quartermaster.hasRollout" . }}
 {{- $name := printf "%s-rollout" .Release.Name }}
 {{- $selector := include "quartermaster.selectorOf" (list . "rollout") }}
 {{- /* A ResourceQuota may require limits. As defaults in values.yaml, they could be lower than a user's requests. */}}
@@ -63,7 +63,7 @@ spec:
       serviceAccountName: {{ $name }}
       containers:
         - name: rollout
-          image: {{ include "quartermaster.rolloutImage" . | quote }}
+          image: {{ (.Values.rollout).image | default .Values.image | quote }}
           imagePullPolicy: {{ .Values.imagePullPolicy }}
           args:
             - cluster

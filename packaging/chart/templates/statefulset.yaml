@@ -1,32 +1,22 @@
 {{- include "quartermaster.warnings" . | replace "\n" "\n# " }}
-{{- /* The fields of the spec that Helm 4 has set with server-side apply. */}}
-{{- $applied := dict }}
+{{- /* True if Helm 4 has set the spec with server-side apply. */}}
+{{- $isApplied := false }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
 {{- range ($live.metadata).managedFields }}
-{{- $fields := dig "fieldsV1" "f:spec" dict . }}
-{{- if and (eq .operation "Apply") (hasKey $fields "f:serviceName") }}{{ $applied = $fields }}{{ end }}
+{{- if and (eq .operation "Apply") (hasKey (dig "fieldsV1" "f:spec" dict .) "f:serviceName") }}{{ $isApplied = true }}{{ end }}
 {{- end }}
 
 {{- /*
 Kubernetes would replace a pod even while another one is down, so OnDelete leaves that to the rollout pod. The API server
-only accepts it without `rollingUpdate`, which it has added to the StatefulSet of the 0.3 chart. A patch removes that
-with a null, whereas server-side apply only removes what it has set before.
+only accepts it without `rollingUpdate`, which is there if the rollout pod was disabled before. A patch removes that with
+a null, whereas server-side apply removes a field that it no longer sets.
 */}}
 {{- $strategy := dict "type" "OnDelete" }}
-{{- if eq (include "quartermaster.rolloutMode" .) "native" }}
+{{- if not (include "quartermaster.hasRollout" .) }}
 {{- $strategy = dict "type" "RollingUpdate" "rollingUpdate" (dict "partition" 0) }}
-{{- else if or (not $applied) (hasPrefix "v3." .Capabilities.HelmVersion.Version) }}
+{{- else if or (not $isApplied) (hasPrefix "v3." .Capabilities.HelmVersion.Version) }}
 {{- $_ := set $strategy "rollingUpdate" nil }}
-{{- else if and $live.spec.updateStrategy.rollingUpdate (not (hasKey $applied "f:updateStrategy")) }}
-# This copy takes ownership of the partition, so that the next one can remove it. Neither replaces a pod.
-{{ include "quartermaster.statefulSet" . }}
-  updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: 1000 } }
----
 {{- end }}
-{{ include "quartermaster.statefulSet" . }}
-  updateStrategy: {{- toYaml $strategy | nindent 4 }}
-
-{{- define "quartermaster.statefulSet" -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -50,4 +40,4 @@ spec:
       metadata:
         name: data
       spec: {{- include "quartermaster.claimSpec" . | nindent 8 }}
-{{- end }}
+  updateStrategy: {{- toYaml $strategy | nindent 4 }}

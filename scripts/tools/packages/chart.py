@@ -16,19 +16,8 @@ from testkit.tool import run_main
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
 EXAMPLES = ROOT / "tests/chart"
-RELEASES = {
-    "0.3": "7a7d9ae",
-    "0.4": "1158ab4",
-    "0.5": "4e5e9b6",
-    "0.6": "2e28e24",
-    "0.7": "824fac44",
-    "0.8": "27685f1c",
-    "0.9": "d838608e",
-    "0.10": "aaae69d2",
-    "0.11": "03bcc353",
-    "0.12": "3091792c",
-}
-"""The commit of each release that has a chart."""
+RELEASES = ("0.3", "0.12")
+"""The first chart and the latest. With `--reuse-values`, a site that began with the first still lacks every later value."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")
 INVALID = {
     "settings.backup_foldr=/backups": "backup_foldr",
@@ -73,6 +62,7 @@ def check_settings(chart: Path) -> None:
     rendered = settings(render(chart, "-f", EXAMPLES / "everything.yaml"))
     expected = {"trusted_proxy": "10.0.0.0/8,fd00::/8", "drain_timeout_ms": "1000000", "drop_when_full": "false"}
     expected |= {"request_threads": "0", "listen": "[::]:8089", "peer_listen": "[::]:8090", "metrics_listen": "[::]:8091"}
+    expected |= {"hold_upgrade": "true"}
     expect(expected.items() <= rendered.items(), f"the settings are rendered: {rendered}")
     for size, retention in RETENTION.items():
         found = settings(render(chart, "--set-string", f"storage.size={size}")).get("initial_retention_bytes")
@@ -112,18 +102,12 @@ def check_templates(chart: Path) -> None:
     expect("NetworkPolicy" not in default, "the NetworkPolicy is opt-in")
     expect("relabelings" not in render(chart, "--set", "serviceMonitor.enabled=true").lower(), "relabeling is opt-in")
     expect("helm.sh/hook" not in default, "nothing depends on hooks")
-    for flags, strategy, has_rollout in (
-        ("replicas=3", "OnDelete", True),
-        ("image=registry.example:5000/quartermaster:0.4.0", "OnDelete", False),
-        ("image=quartermaster:0.3.0,rollout.image=quartermaster:0.5.0", "OnDelete", True),
-        ("image=quartermaster:0.5.0,rollout.image=quartermaster:0.4.0", "OnDelete", True),
-        ("image=quartermaster:0.10.0", "OnDelete", True),
-        ("image=quartermaster:0.30.0", "OnDelete", True),
-        ("rollout.enabled=false", "RollingUpdate", False),
-    ):
+    for flags, strategy, has_rollout in (("replicas=0", "OnDelete", True), ("rollout.enabled=false", "RollingUpdate", False)):
         manifests = render(chart, "--set", flags)
         is_right = f"type: {strategy}\n" in manifests and ("kind: Deployment" in manifests) == has_rollout
         expect(is_right, f"{flags} selects the right kind of rollout")
+    images = re.findall(r'image: "(.*)"', render(chart, "--set", "image=nodes,rollout.image=rollout"))
+    expect(images == ["rollout", "nodes"], f"the rollout pod can have its own image: {images}")
     for job in JOBS:
         expect("kind: Job" in render(chart, "--set", f"replicas=0,job.run={job},job.args={{--help}}"), f"{job} is a Job")
 

@@ -5,7 +5,6 @@ administrator of one namespace, which has a quota and enforces the restricted Po
 """
 
 import argparse
-import contextlib
 import itertools
 import json
 import os
@@ -18,7 +17,7 @@ from pathlib import Path
 from testkit import ROOT
 from testkit.checks import Pending, Problem, expect, say, wait_until
 from testkit.clock import NOON_ZONE
-from testkit.node import current_binary, version
+from testkit.node import current_binary
 from testkit.process import system
 from testkit.tool import run_main, temp_dir
 
@@ -28,9 +27,12 @@ from packages.kubelet import ZONES, Kubelet
 from packages.kubernetes import as_cluster_admin, enter_namespace, get, start_control_plane
 from packages.load import CREATE_POOL, Api
 from packages.namespaces import rerun_isolated
+from packages.releases import commit_of
 from packages.stack import STEP_SECONDS
 
 IMAGE = "quartermaster:0.13.0"
+OLD_IMAGE = "quartermaster:old"
+OLDER_IMAGE = "quartermaster:older"
 SERVICE = "quartermaster.licenses.svc"
 OPERATOR_SECRET = "kubectl create secret generic quartermaster-operator --from-file operator"
 LIMITS = "--set resources.limits.cpu=1,resources.limits.memory=1Gi"
@@ -39,29 +41,10 @@ INSTALL = f"helm install quartermaster chart --set image={IMAGE} {LIMITS}"
 UPGRADE = "helm upgrade quartermaster chart --reuse-values"
 RESTART = "kubectl rollout restart statefulset/quartermaster deployment/quartermaster-rollout"
 WAIT = "kubectl rollout status deployment/quartermaster-rollout --timeout 5m"
+REMOVE_PARTITION = '{"spec": {"updateStrategy": {"rollingUpdate": null}}}'
 HELM_VERSIONS = ("3", "4")
 STALL_SECONDS = 20
 """Seconds for which a rollout must not proceed. It would take its next step within eight."""
-
-
-def image_of(release: str) -> str:
-    return f"quartermaster:{release}.0"
-
-
-def as_installer_of(release: str) -> contextlib.AbstractContextManager[None]:
-    """A namespace's administrator cannot create the Role of the 0.4 chart."""
-    return as_cluster_admin() if release == "0.4" else contextlib.nullcontext()
-
-
-def limits_of(release: str) -> str:
-    if release == "0.4":
-        return f"{LIMITS},rollout.resources.limits.cpu=1,rollout.resources.limits.memory=128Mi"
-    return LIMITS
-
-
-def prepare_server_side_apply(operator: Operator, release: str, name: str) -> None:
-    if release == "0.3":
-        operator.shell(f"""kubectl patch statefulset {name} -p '{{"spec": {{"updateStrategy": {{"rollingUpdate": null}}}}}}'""")
 
 
 def install(operator: Operator, command: str) -> Slave:
@@ -170,21 +153,19 @@ def accepted(operator: Operator, release: str) -> None:
     cases = list(itertools.product(ways, ["", "-f old-chart/values.yaml", f"-f {EXAMPLES}/released-{release}.yaml"]))
     for number, (way, flags) in enumerate(cases):
         name = f"release-{number}"
-        with as_installer_of(release):
-            operator.shell(way.format(name=name, chart="old-chart", flags=flags))
-        if "--server-side" in way:
-            prepare_server_side_apply(operator, release, name)
+        operator.shell(way.format(name=name, chart="old-chart", flags=flags))
+        if release == "0.3":
+            operator.shell(f"kubectl patch statefulset {name} -p '{REMOVE_PARTITION}'")
         operator.shell(way.format(name=name, chart="chart", flags=flags))
         expect(get(f"statefulset/{name}")["spec"]["updateStrategy"] == {"type": "OnDelete"}, f"`{way}` sets the strategy")
 
     for command, strategy in (
-        ("helm rollback release-0 1", "RollingUpdate" if release in ("0.3", "0.4") else "OnDelete"),
-        ("helm rollback release-0 2", "OnDelete"),
         ("helm upgrade release-0 chart --set rollout.enabled=false", "RollingUpdate"),
         ("helm upgrade release-0 chart --set rollout.enabled=true", "OnDelete"),
+        ("helm rollback release-0 2", "OnDelete"),
+        ("helm rollback release-0 1", "RollingUpdate" if release == "0.3" else "OnDelete"),
     ):
-        with as_installer_of(release):
-            operator.shell(command)
+        operator.shell(command)
         expect(get("statefulset/release-0")["spec"]["updateStrategy"]["type"] == strategy, f"`{command}` sets {strategy}")
     operator.shell("helm uninstall release-1")
 
@@ -194,14 +175,19 @@ def accepted(operator: Operator, release: str) -> None:
     say(f"{len(cases)} upgrades from {release} and an installation with every value were accepted")
 
 
-def upgrade(operator: Operator, release: str) -> None:
-    """An upgrade from a release while a pod is down."""
-    operator.use_binary(operator.kubelet.images[image_of(release)] / "usr/bin/quartermaster")
-    with as_installer_of(release):
-        slave = install(operator, f"helm install quartermaster old-chart --set image={image_of(release)} {limits_of(release)}")
+def install_released(operator: Operator, image: str) -> Slave:
+    """Installs an earlier image with its own command. Afterwards, the operator has the command of this build."""
+    operator.use_binary(operator.kubelet.images[image] / "usr/bin/quartermaster")
+    slave = install(operator, f"helm install quartermaster old-chart --set image={image} {LIMITS}")
     operator.use_binary(operator.kubelet.images[IMAGE] / "usr/bin/quartermaster")
+    return slave
+
+
+def upgrade(operator: Operator) -> None:
+    """An upgrade from the latest release while a pod is down."""
+    slave = install_released(operator, OLD_IMAGE)
     claims = operator.shell("kubectl get pvc -o jsonpath={..uid}")
-    with operator.keeps_majority(slave, f"upgrade from {release} with pod 0 down"):
+    with operator.keeps_majority(slave, "an upgrade with pod 0 down"):
         before = operator.node_uids()
         # Half of the runs upgrade the chart before the image, and the others upgrade both at once.
         if operator.shell("helm version --short").startswith("v3."):
@@ -215,10 +201,28 @@ def upgrade(operator: Operator, release: str) -> None:
         operator.rolls_out(WAIT)
         expect(set(before.values()).isdisjoint(operator.node_uids().values()), "the wait ends after every pod is replaced")
     operator.shell("quartermaster cluster upgrade --finalize --yes")
-    holds(operator, slave, f"upgraded from {release}")
+    holds(operator, slave, "upgraded")
     expect(operator.shell("kubectl get pvc -o jsonpath={..uid}") == claims, "the claims are the same")
-    # Since 0.4, the chart fits a new cluster's retention to its claim.
-    expect(retention(slave) == (64 if release == "0.3" else 8) << 30, "the retention is unchanged")
+    expect(retention(slave) == 8 << 30, "the retention is unchanged")
+
+
+def older(operator: Operator) -> None:
+    """From an older release, a rolling upgrade stops at the first pod and can be undone. Stopping all nodes works."""
+    slave = install_released(operator, OLDER_IMAGE)
+    with operator.keeps_majority(slave, "a rolling upgrade that cannot finish, and back"):
+        before = operator.node_uids()
+        operator.upgrade(f"--set image={IMAGE}")
+        operator.wait_for_log("quartermaster-rollout", "quartermaster-2 has the new revision and is not ready")
+        others_stay(operator, before, 2)
+        expect(not operator.pod("quartermaster-2").is_ready, "the Service sends no client to the new pod")
+        operator.rolls_out("helm rollback quartermaster --wait")
+    holds(operator, slave, "rolled back")
+
+    operator.rolls_out(f"{UPGRADE} --set image={IMAGE},replicas=0 --wait")
+    expect(not operator.node_uids(), "the wait ends after every node has stopped")
+    operator.rolls_out(f"{UPGRADE} --set replicas=3 --wait")
+    holds(operator, slave, "stopped, and started with the new image")
+    operator.shell("quartermaster journal verify")
 
 
 def rollouts(operator: Operator) -> None:
@@ -261,20 +265,17 @@ def rollouts(operator: Operator) -> None:
     operator.shell("quartermaster journal verify")
 
 
-def plain(operator: Operator, release: str) -> None:
-    """Rollouts of manifests that are applied without Helm, starting from those of a release."""
+def plain(operator: Operator) -> None:
+    """Rollouts of manifests that are applied without Helm, starting from those of the latest release."""
 
     def apply(flags: str = "", chart: str = "chart") -> str:
-        flags += f" --no-hooks --set image={IMAGE} {limits_of(release)}"
+        flags += f" --no-hooks --set image={IMAGE} {LIMITS}"
         return f"helm template quartermaster {chart} {flags} | kubectl apply --server-side -f -"
 
-    with as_installer_of(release):
-        slave = install(operator, apply(chart="old-chart"))
-    if release != "0.3":
-        with operator.keeps_majority(slave, f"a restart with the {release} chart and this build"):
-            operator.rolls_out(RESTART, WAIT)
-    prepare_server_side_apply(operator, release, "quartermaster")
-    with operator.keeps_majority(slave, f"from {release}: broken settings with pod 1 down, and their correction"):
+    slave = install(operator, apply(chart="old-chart"))
+    with operator.keeps_majority(slave, "a restart with the released chart and this build"):
+        operator.rolls_out(RESTART, WAIT)
+    with operator.keeps_majority(slave, "broken settings with pod 1 down, and their correction"):
         before = operator.node_uids()
         take_down(operator, 1)
         operator.shell(apply("--set settings.election_max_ms=1"))
@@ -487,19 +488,18 @@ def disasters(operator: Operator) -> None:
     operator.shell("quartermaster journal verify")
 
 
-UPGRADES = {scenario.__name__: scenario for scenario in (accepted, upgrade, plain)}
-"""These run once for each released chart."""
-PROCEDURES = {scenario.__name__: scenario for scenario in (rollouts, members, machines, access, disasters)}
-SCENARIOS = {**UPGRADES, **PROCEDURES}
+PROCEDURES = {scenario.__name__: scenario for scenario in (upgrade, older, plain, rollouts, members, machines, access, disasters)}
+SCENARIOS = {"accepted": accepted, **PROCEDURES}
 
 
-def play(scenario: str, folder: Path, release: str, released: Path | None, helm: str) -> None:
+def play(scenario: str, folder: Path, release: str, helm: str, images: dict[str, Path]) -> None:
     # The pods do not run as root.
     os.umask(0o022)
     binary = current_binary()
     kubelet = Kubelet(start_control_plane(folder), folder)
     kubelet.add_image(IMAGE, binary)
-    kubelet.add_image(image_of(release), released or binary)
+    for name, released in images.items():
+        kubelet.add_image(name, released)
     operator = Operator(folder / "home", kubelet, binary)
     # A copy, as users keep one in their own repository.
     shutil.copytree(CHART, operator.home / "chart", symlinks=True)
@@ -510,8 +510,8 @@ def play(scenario: str, folder: Path, release: str, released: Path | None, helm:
     enter_namespace("licenses")
     kubelet.start()
     try:
-        if scenario in UPGRADES:
-            UPGRADES[scenario](operator, release)
+        if scenario == "accepted":
+            accepted(operator, release)
         else:
             PROCEDURES[scenario](operator)
     except Problem:
@@ -519,11 +519,11 @@ def play(scenario: str, folder: Path, release: str, released: Path | None, helm:
         raise
 
 
-def play_isolated(scenario: str, release: str, helm: str, binaries: list[Path]) -> None:
+def play_isolated(scenario: str, release: str, helm: str, binaries: list[str]) -> None:
     """Runs a scenario in new namespaces, so that everything that it starts ends with it."""
     with temp_dir() as folder:
-        system("git", "archive", "--output", folder / "old.tar", RELEASES[release], "packaging/chart", "prometheus")
-        arguments = ["--inside", folder, "--only", scenario, "--chart", release, *(f"--old={binary}" for binary in binaries)]
+        system("git", "archive", "--output", folder / "old.tar", commit_of(release), "packaging/chart", "prometheus")
+        arguments = ["--inside", folder, "--only", scenario, "--chart", release, *binaries]
         code = rerun_isolated(
             *arguments, "--helm", helm, env={"QUARTERMASTER_BIN": current_binary(), "QM_HELM_3": os.environ["QM_HELM_3"]}
         )
@@ -539,28 +539,29 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--only", action="append", choices=SCENARIOS, help="run only this scenario; may be repeated")
-    parser.add_argument("--chart", action="append", choices=RELEASES, help="upgrade only from this chart; may be repeated")
+    parser.add_argument("--chart", action="append", choices=RELEASES, help="check only this chart in `accepted`")
     parser.add_argument("--helm", action="append", choices=HELM_VERSIONS, help="use only this version of Helm")
-    parser.add_argument(
-        "--old", type=Path, nargs="+", action="extend", default=[], metavar="BINARY", help="released builds [default: this build]"
-    )
+    parser.add_argument("--old", type=Path, required=True, metavar="BINARY", help="the latest release")
+    parser.add_argument("--older", type=Path, metavar="BINARY", help="the release before it, for the scenario `older`")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     releases = options.chart or list(RELEASES)
     helms = options.helm or list(HELM_VERSIONS)
-    binaries = {version(binary).rpartition(".")[0]: binary for binary in map(Path.resolve, options.old)}
+    scenarios = options.only or list(SCENARIOS)
+    if "older" in scenarios and not options.older:
+        parser.error("the scenario older needs --older")
+
     if options.inside:
-        play(options.only[0], options.inside, releases[0], binaries.get(releases[0]), helms[0])
+        images = {OLD_IMAGE: options.old, **({OLDER_IMAGE: options.older} if options.older else {})}
+        play(scenarios[0], options.inside, releases[0], helms[0], images)
         return
 
-    for release in releases:
-        if release not in binaries:
-            say(f"--old names no build of {release}, so its chart runs this build")
-    for scenario in options.only or SCENARIOS:
-        charts = releases if scenario in UPGRADES else releases[-1:]
+    binaries = [f"--{name}={binary.resolve()}" for name in ("old", "older") if (binary := getattr(options, name))]
+    for scenario in scenarios:
+        charts = releases if scenario == "accepted" else RELEASES[-1:]
         for release, helm in itertools.product(charts, helms if scenario in ("accepted", "upgrade") else helms[-1:]):
             say(f"{scenario} (Helm {helm}): {SCENARIOS[scenario].__doc__}")
-            play_isolated(scenario, release, helm, options.old)
+            play_isolated(scenario, release, helm, binaries)
 
 
 if __name__ == "__main__":
