@@ -1,4 +1,4 @@
-"""Does what docs/operate/install.md says on four machines with real systemd: a new cluster, and one upgraded from 0.2.
+"""Does what docs/operate/install.md says on four machines with real systemd: a new cluster, and an upgraded one.
 
 Each has nothing but Debian's base and what the package asks for. Needs root, and Debian's mirror.
 """
@@ -6,21 +6,21 @@ Each has nothing but Debian's base and what the package asks for. Needs root, an
 import argparse
 import contextlib
 import filecmp
-import json
 from collections.abc import Iterator
 from pathlib import Path
 
 from testkit import ROOT
 from testkit.checks import Problem, expect, say
 from testkit.clock import NOON_ZONE
+from testkit.node import version
 from testkit.process import system
 from testkit.tool import run_main, temp_dir
 
 from packages.debian import bare_debian
 from packages.machine import NAMES, Machine, connect
 from packages.namespaces import rerun_isolated
+from packages.releases import commit_of
 
-RELEASE = "35f2d7e"
 DATA = "/var/lib/quartermaster"
 CONFIG = "/etc/quartermaster/quartermaster.toml"
 EVERY = ",".join(f"https://{name}.example:8089" for name in NAMES[:3])
@@ -45,23 +45,33 @@ def machines(work: Path, job: str) -> Iterator[list[Machine]]:
 def install(machine: Machine, package: Path) -> None:
     name = machine.upload(package)
     if package.suffix == ".deb":
-        # The default configuration file changed in 0.4, so dpkg asks whether to keep an edited one.
+        # If the default configuration file has changed, dpkg asks whether to keep an edited one.
         flags = "--no-install-recommends -o Dpkg::Options::=--force-confold"
         machine.shell(f"DEBIAN_FRONTEND=noninteractive apt-get install -y {flags} ./{name}")
     else:
         machine.shell(f"tar -xzf {name}", f"{name.removesuffix('.tar.gz')}/install")
 
 
-def main_job(admin: Machine, client: str = "quartermaster") -> None:
+def form(nodes: list[Machine], admin: Machine) -> None:
+    admin.shell(f"quartermaster cluster prepare --name eu-1 --zone {NOON_ZONE} n1.example n2.example n3.example")
+    for node in nodes:
+        file = node.upload(admin.root / f"root/nodes/{node.name}.node")
+        node.shell(f"install -m 640 -g quartermaster {file} /etc/quartermaster/prepared.node")
+        node.shell("systemctl enable --now quartermaster")
+    admin.retry(LOGIN)
+    admin.retry("quartermaster status")
+
+
+def main_job(admin: Machine) -> None:
     admin.shell(
         "echo 'quota = \"100GB\"' >acme.toml",
         "quartermaster license keygen --out issuer.pem",
         "quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic",
-        f"{client} key trust issuer.pem.pub",
-        f"{client} license add acme.lic",
-        f"{client} usage report --slave web-1 --sequence 1 --bytes 120MB --sourcetype syslog",
+        "quartermaster key trust issuer.pem.pub",
+        "quartermaster license add acme.lic",
+        "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB --sourcetype syslog",
     )
-    admin.retry(f"{client} status >status && tr -d ' ' <status | grep 120MB")
+    admin.retry("quartermaster status >status && tr -d ' ' <status | grep 120MB")
 
 
 def unit_behaves(node: Machine, admin: Machine) -> None:
@@ -107,13 +117,7 @@ def new_cluster(work: Path, deb: Path, tarball: Path) -> None:
     with machines(work, "new") as (*nodes, admin):
         for machine, package in zip([*nodes, admin], (deb, deb, tarball, deb), strict=True):
             install(machine, package)
-        admin.shell(f"quartermaster cluster prepare --name eu-1 --zone {NOON_ZONE} n1.example n2.example n3.example")
-        for node in nodes:
-            file = node.upload(admin.root / f"root/nodes/{node.name}.node")
-            node.shell(f"install -m 640 -g quartermaster {file} /etc/quartermaster/prepared.node")
-            node.shell("systemctl enable --now quartermaster")
-        admin.retry(LOGIN)
-        admin.retry("quartermaster status")
+        form(nodes, admin)
         main_job(admin)
         say("three nodes from prepared files, one of them from the tarball; a license and a report")
         unit_behaves(nodes[0], admin)
@@ -127,35 +131,22 @@ def new_cluster(work: Path, deb: Path, tarball: Path) -> None:
 
 
 def upgraded_cluster(work: Path, old: Path, deb: Path) -> None:
-    """It is installed as the manual of 0.2 says."""
-    client = f"QUARTERMASTER_ADDR={EVERY} QUARTERMASTER_CA=operator/ca.pem QUARTERMASTER_USER=admin"
-    client += " QUARTERMASTER_PASSWORD_FILE=operator/admin.password quartermaster"
     with machines(work, "old") as (*nodes, admin):
-        install(admin, old)
-        for number, node in enumerate(nodes, 1):
-            install(node, old)
-            own = f"--data-dir {DATA} --node-name n{number} --peer n{number}.example:8090 --api https://n{number}.example:8089"
-            if number == 1:
-                first = f"--operator-dir operator --name eu-1 --zone {NOON_ZONE} --admin-password-file password"
-                node.shell("head -c 24 /dev/urandom | base64 >password", f"quartermaster cluster init {own} {first}")
-                node.shell("mv password operator/admin.password")
-                system("mv", node.root / "root/operator", admin.root / "root")
-            else:
-                admin.shell(f"{client} cluster ticket --operator-dir operator --out {number}.ticket --host n{number}.example")
-                node.shell(f"quartermaster cluster join {own} --ticket {node.upload(admin.root / f'root/{number}.ticket')}")
-            node.shell(f"chown -R quartermaster: {DATA}; echo '# mine' >>{CONFIG}", "systemctl enable --now quartermaster")
-            admin.retry(f"{client} " + ("status" if number == 1 else f"cluster promote {number}"))
-        main_job(admin, client)
-        rules = json.loads(admin.shell(f"{client} status -o json"))["cluster"]["rules"]
+        for machine in (*nodes, admin):
+            install(machine, old)
+        form(nodes, admin)
+        main_job(admin)
+
         for sequence, node in enumerate(nodes, 2):
+            node.shell(f"echo '# mine' >>{CONFIG}")
             install(node, deb)
-            node.shell(f"grep mine {CONFIG}", "systemctl show --property Type quartermaster | grep notify")
+            node.shell(f"grep mine {CONFIG}")
             node.retry("quartermaster health readyz --addr http://127.0.0.1:8091")
-            admin.shell(f"{client} usage report --slave web-1 --sequence {sequence} --bytes 10MB")
+            admin.shell(f"quartermaster usage report --slave web-1 --sequence {sequence} --bytes 10MB")
         install(admin, deb)
         admin.shell(LOGIN, "quartermaster journal verify")
         admin.retry("quartermaster status >status && tr -d ' ' <status | grep 150MB")
-        say(f"0.2 with rules {rules} is upgraded machine by machine: settings and usage stay, and the journals agree")
+        say("the latest release is upgraded machine by machine: settings and usage stay, and the journals agree")
 
 
 def make_packages(work: Path) -> None:
@@ -170,7 +161,8 @@ def make_packages(work: Path) -> None:
 
 def make_released(work: Path, binary: Path) -> None:
     system("git", "clone", "--quiet", "--no-checkout", ROOT, work / "source")
-    system("git", "-C", work / "source", "checkout", "--quiet", RELEASE)
+    release = version(binary.resolve()).rpartition(".")[0]
+    system("git", "-C", work / "source", "checkout", "--quiet", commit_of(release))
     system("env", f"QUARTERMASTER_BIN={binary.resolve()}", "scripts/package", work / "old", cwd=work / "source", show=True)
 
 
@@ -188,7 +180,7 @@ def campaign(packages: Path | None, old: Path) -> int:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/soak package", description=__doc__)
     parser.add_argument("--packages", type=Path, metavar="DIR", help="packages that are there already")
-    parser.add_argument("--old", type=Path, metavar="BINARY", help=f"a build of {RELEASE}; scripts/soak provides one by default")
+    parser.add_argument("--old", type=Path, metavar="BINARY", help="the latest release; scripts/soak provides one by default")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if not (work := options.inside):

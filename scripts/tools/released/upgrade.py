@@ -1,56 +1,49 @@
-"""Upgrades a cluster from a released build to this one, node by node and under load.
+"""Upgrades clusters of released builds to this one, under load.
 
 Clients report continuously through all three voters, and retry until each report is counted. After each step, every node must
-have counted exactly what was acknowledged, and all must agree on the journal. Nodes are also rolled back while that is possible.
-While both builds run, each transfers leadership to the other and is elected with the other's vote. Then the upgrade is finalized
-while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must still keep a backup,
-and its `report verify` must accept a true-up report.
+have counted exactly what was acknowledged. The scenarios are:
 
-Each release is upgraded directly. Since 0.3, so is a cluster that has formed from prepared files. As soon as the cluster has
-rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Rules 10 add backlogs and
-short leases, rules 11 a fair queue with limits, and notices, and rules 12 levels, unused seats and repeated revocations.
-Rules 13 add replaced renewals, and borrowed seats that end early. Under rules 14, those stay borrowed, and slaves with
-and without levels send duplicates. Rules 15 add accepted expiries, and rules 16 corrections of slaves.
-Since 0.5, each build also catches up from an incremental snapshot of the other.
+  rolling      The latest release (--old) is upgraded node by node, and nodes are rolled back while that is possible. Every step
+               also sends the other kinds of writes. While both builds run, each transfers leadership to the other, is elected
+               with the other's vote, and catches up from the other's snapshot. Then the upgrade is finalized while a node is
+               killed. The release must then refuse to start, but still save a backup and verify a true-up report.
+  unfinalized  The same, but the cluster was formed by the release before (--older), and still has its rules.
+  mixed        That older release is upgraded node by node. Upgraded nodes refuse writes until no old one is left, but can lead.
+  stopped      All nodes of the first release (--oldest) start on this build, after one has fallen behind and one was killed.
 
 With --brief, only the first node is rolled back, and the leader is killed once while both builds run. That leaves out the
 transfers, the chosen elections and the snapshots, and so every check that depends on the machine's speed.
 
-Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
+By default, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """
 
 import argparse
+import itertools
 import json
 import random
 import re
 import subprocess
-import threading
 import time
-from collections.abc import Callable
-from contextlib import closing
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from testkit import ROOT
 from testkit.checks import Problem, expect, expect_equal, say, wait_until
-from testkit.client import PASSWORD
-from testkit.cluster import LARGE_LICENSE, Cluster, Member
-from testkit.legacy import local, script
-from testkit.node import current_binary, is_at_least, version
+from testkit.cluster import Cluster, Member
+from testkit.legacy import local
+from testkit.node import current_binary, version
 from testkit.process import Daemon, run
 from testkit.tool import run_main, temp_dir
 from testkit.web import request
 
+from released import older
+from released.load import ADMIN, Load
 from released.workload import Workload
 
-demo, usage = script("demo"), script("usage")
-
-CLIENTS = 4
-LOAD_SECONDS = 1.0
-"""How long the clients report before and after the action of each step."""
-AIM_SECONDS = 1.0
-"""A step is marked as long if a retrying client has to wait longer than this."""
+SCENARIOS = {"rolling": ["old"], "unfinalized": ["old", "older"], "mixed": ["older"], "stopped": ["oldest"]}
+"""The options that name the binaries of each scenario."""
 HAND_OVER_TRIES = 3
 """On a busy machine, an election can interrupt a transfer of leadership."""
 FINALIZE_SECONDS = 90.0
@@ -60,13 +53,6 @@ FORMED_BY = {"both": (False, True), "tickets": (False,), "prepared": (True,)}
 """For each choice of --formed-by, whether its clusters form from prepared files."""
 LARGE_ROWS = [{"bytes": 1, "source": f"/{number:0240}", "host": f"{number:0240}"} for number in range(400)]
 CATCH_UP_SECONDS = 240.0
-ADMIN = {"username": "admin", "password": PASSWORD}
-
-
-def describe(cluster: Cluster[Member]) -> dict[str, Any]:
-    """Returns the cluster in the format that the load generator in scripts/py expects."""
-    nodes = [{"name": node.name, "api": node.api, "metrics": node.metrics, "log_file": node.log} for node in cluster.members]
-    return {"nodes": nodes, "admin": ADMIN, "ca_file": cluster.ca}
 
 
 def cluster_view(node: Member) -> Any:
@@ -81,70 +67,34 @@ def raft_index(node: Member, name: str) -> float:
 
 
 def restart(node: Member, binary: Path) -> None:
-    node.stop()
-    node.binary = binary
-    node.start()
-
-
-class Clients:
-    """Clients that report without pause through all nodes while a step lasts, and remember the longest wait."""
-
-    def __init__(self, cluster: Cluster[Member]) -> None:
-        self.cluster = describe(cluster)
-        self.fleet = usage.Fleet(usage.measured_files(ROOT))
-        demo.make_pools(self.cluster, self.fleet)
-
-        self.reporters = [usage.Reporter(self.cluster, first=index, timeout=1.5) for index in range(CLIENTS)]
-        self.waits: list[tuple[float, str]] = []
-        self.workload = Workload(cluster) if is_at_least(cluster.binary, (0, 5)) else None
-
-    def during(self, description: str, action: Callable[[], None]) -> None:
-        """Runs an action under load, and then checks that every node has counted exactly the acknowledged usage."""
-        stop, problems = threading.Event(), list[Exception]()
-        for index, reporter in enumerate(self.reporters):
-            reporter.turn, reporter.apis = index, [None] * len(reporter.apis)
-        threads = demo.load(self.cluster, self.fleet, stop, self.reporters, problems)
-        try:
-            if self.workload:
-                self.workload.run_round()
-            time.sleep(LOAD_SECONDS)
-            for reporter in self.reporters:
-                reporter.longest_gap = 0.0
-            action()
-            time.sleep(LOAD_SECONDS)
-        finally:
-            stop.set()
-            for thread in threads:
-                thread.join(timeout=90)
-
-        if problems:
-            raise problems[0]
-        self.waits.append((max(reporter.longest_gap for reporter in self.reporters), description))
-        demo.check(self.cluster, self.fleet, f"{description}, longest wait {self.waits[-1][0]:.2f} s")
-
-    def summary(self) -> str:
-        counted = sum(reporter.acknowledged for reporter in self.reporters)
-        again = sum(reporter.duplicates for reporter in self.reporters)
-        return f"reports acknowledged: {counted}, sent again and counted once: {again}, lost or doubled: 0"
+    older.replace(node, binary)
+    node.wait_until_ready()
 
 
 class Upgrade:
-    """The upgrade of one cluster from the old build to the new one."""
+    """The rolling upgrade of one cluster from the latest release to the new build."""
 
     def __init__(self, cluster: Cluster[Member], new: Path) -> None:
         self.cluster = cluster
         self.nodes = cluster.members
-        self.old = cluster.binary
+        self.old = self.nodes[0].binary
         self.new = new
-        self.clients = Clients(cluster)
+        self.load = Load(cluster)
+        self.workload = Workload(cluster)
 
         addresses = ",".join(node.api for node in self.nodes)
         self.login_flags = ["--addr", addresses, "--ca", cluster.ca, "--user", "admin", "--password-file", cluster.password_file]
 
+    def during(self, description: str, action: Callable[[], None]) -> None:
+        """Runs a round of the workload and then an action under load. Afterwards, every node must serve."""
+        with self.load.step(description, self.workload.run_round):
+            action()
+        self.load.check_serving()
+
     def step(self, node: Member, binary: Path) -> None:
         role = "the leader" if self.cluster.leader_first()[0] is node else "a follower"
         build = "the new build" if binary == self.new else "the old build"
-        self.clients.during(f"{node.name}, {role}, runs {build}", lambda: restart(node, binary))
+        self.during(f"{node.name}, {role}, runs {build}", lambda: restart(node, binary))
 
     def command(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Runs a command of the new build as the administrator."""
@@ -189,8 +139,8 @@ class Upgrade:
         """Checks transfers and elections between a node of each build, in both directions."""
         for one, other in ((new, old), (old, new)):
             first, second = self.named(one), self.named(other)
-            self.clients.during(f"{first} hands over to {second}", partial(self.hand_over, one, other))
-            self.clients.during(f"two nodes die, and {second} elects {first}", partial(self.elect, one, other))
+            self.during(f"{first} hands over to {second}", partial(self.hand_over, one, other))
+            self.during(f"two nodes die, and {second} elects {first}", partial(self.elect, one, other))
 
     def catch_up(self, follower: Member, leader: Member) -> None:
         """Keeps a follower down until the leader has purged the entries that it needs."""
@@ -211,32 +161,30 @@ class Upgrade:
         follower.start(CATCH_UP_SECONDS)
         is_incremental = re.search(rb"incremental\W+true", follower.log.read_bytes()[known_log:])
         expect(is_incremental, f"{follower.name} has received an incremental snapshot")
-        self.clients.during(f"{self.named(follower)} has a snapshot from {self.named(leader)}", lambda: None)
+        self.during(f"{self.named(follower)} has a snapshot from {self.named(leader)}", lambda: None)
 
     def roll(self, before_last: Callable[[], None]) -> None:
         """Upgrades one node at a time. Each node except the last is also rolled back once."""
-        self.clients.during("all run the old build", lambda: None)
+        self.during("all run the old build", lambda: None)
         for node in self.nodes[:-1]:
             self.step(node, self.new)
             self.step(node, self.old)
             self.step(node, self.new)
             self.change_leaders(node, self.nodes[-1])
-        if is_at_least(self.old, (0, 5)):
-            self.catch_up(self.nodes[0], self.nodes[-1])
-            self.catch_up(self.nodes[-1], self.nodes[0])
-        if is_at_least(self.old, (0, 9)):
-            self.check_versions()
+        self.catch_up(self.nodes[0], self.nodes[-1])
+        self.catch_up(self.nodes[-1], self.nodes[0])
+        self.check_versions()
         before_last()
         self.step(self.nodes[-1], self.new)
 
     def roll_briefly(self, before_last: Callable[[], None]) -> None:
         first, second, last = self.nodes
-        self.clients.during("all run the old build", lambda: None)
+        self.during("all run the old build", lambda: None)
         for node, binary in ((first, self.new), (first, self.old), (first, self.new)):
             self.step(node, binary)
 
         leader = self.cluster.leader_first()[0]
-        self.clients.during(f"the leader {self.named(leader)} is killed", partial(self.crash, leader))
+        self.during(f"the leader {self.named(leader)} is killed", partial(self.crash, leader))
         self.step(second, self.new)
         before_last()
         self.step(last, self.new)
@@ -275,14 +223,6 @@ class Upgrade:
             )
         say(f"finalizing too early is refused: {result.stderr.strip()}")
 
-        day = cluster_view(self.nodes[0])["day"]
-        correction = ["usage", "adjust", "--slave", "any*", "--day", day, "--undo", "--reason", "too early"]
-        for node in (self.nodes[0], self.nodes[-1]):
-            result = run(self.new, *correction, "--addr", node.api, *self.login_flags[2:], check=False)
-            is_explained = result.returncode != 0 and "upgrade" in result.stderr
-            expect(is_explained, f"{self.named(node)} refuses a correction, and names the upgrade: {result.stderr}")
-            say(f"{self.named(node)} refuses a correction: {result.stderr.strip()}")
-
     def members(self) -> list[dict[str, Any]]:
         """Returns the members as a node of the new build sees them."""
         return sorted(cluster_view(self.nodes[0])["members"], key=lambda member: str(member["name"]))
@@ -303,10 +243,6 @@ class Upgrade:
         killed.wait_until_ready()
         say(f"finalized while the {victim} {killed.name} was killed and restarted")
 
-    def rules(self) -> set[int]:
-        """Returns the active rules versions that the nodes report."""
-        return {cluster_view(node)["rules"] for node in self.nodes}
-
     def refuse(self, node: Member) -> None:
         """Checks that the old build refuses a node's directory and says why, and that the new build still opens it."""
         node.stop()
@@ -314,8 +250,7 @@ class Upgrade:
         result = run(*node.command_line(), check=False, timeout=REFUSE_SECONDS)
 
         output = result.stdout + result.stderr
-        refusal = "install the newer build" if is_at_least(self.old, (0, 2)) else "needs_a_quartermaster_that_knows_rules"
-        if result.returncode == 0 or refusal not in output:
+        if result.returncode == 0 or "install the newer build" not in output:
             raise Problem(f"the old build exited with {result.returncode} and does not say why: {output}")
         say(f"the old build refuses {node.name}'s directory: {output.strip().splitlines()[-1]}")
 
@@ -337,76 +272,82 @@ class Upgrade:
         expect("was withdrawn by a correction" in result.stdout + result.stderr, "the old build shows the withdrawal")
         say("the old build verifies a report with a withdrawn warning")
 
-    def verify(self) -> None:
-        """Verifies the journal by comparing the nodes, and then by recomputing it from each directory."""
-        run(self.new, "journal", "verify", *self.login_flags)
-        for node in self.nodes:
-            node.stop()
-            run(self.new, "journal", "verify", "--data-dir", node.data)
-
     def run(self, finalize: bool, victim: str, is_brief: bool) -> None:
         roll = self.roll_briefly if is_brief else self.roll
         roll(self.too_early if finalize else lambda: None)
         if finalize:
-            before = self.rules()
-            self.clients.during("finalized", lambda: self.finalize(victim))
-            after, newest = self.rules(), self.members()[0]["newest_rules"]
-            if len(before) != 1 or after != {newest} or newest <= max(before):
-                raise Problem(f"the rules were {before} before finalizing, and are {after} now")
-            say(f"rules {max(before)} became rules {newest}")
-            self.clients.workload = self.clients.workload or Workload(self.cluster)
-            self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
-            if is_at_least(self.old, (0, 6)):
-                self.save_backup()
-                self.verify_report()
-        self.verify()
+            newest = self.members()[0]["newest_rules"]
+            expect_equal(older.rules(self.cluster), {newest - 1}, "the rules before finalizing", show=True)
+            self.during("finalized", lambda: self.finalize(victim))
+            expect_equal(older.rules(self.cluster), {newest}, "the rules after finalizing", show=True)
+
+            self.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
+            self.save_backup()
+            self.verify_report()
+        self.load.finish()
 
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="scripts/soak upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
+    parser.add_argument("--only", action="append", choices=SCENARIOS, help="run only this scenario; may be repeated")
+    parser.add_argument("--old", type=Path, metavar="BINARY", help="the latest release")
+    parser.add_argument("--older", type=Path, metavar="BINARY", help="the release before it")
+    parser.add_argument("--oldest", type=Path, metavar="BINARY", help="the first release")
     parser.add_argument("--no-finalize", action="store_true", help="upgrade the nodes, but do not finalize")
     parser.add_argument("--brief", action="store_true", help="the smallest size, which `scripts/test upgrade` runs")
-    parser.add_argument("--formed-by", choices=FORMED_BY, default="both", help="how the released clusters form")
+    parser.add_argument("--formed-by", choices=FORMED_BY, default="both", help="how the clusters of a rolling upgrade form")
     parser.add_argument("--victim", choices=VICTIMS, help="the node to kill while finalizing (default: one run for each)")
-    return parser.parse_args()
+    options = parser.parse_args()
+
+    options.only = options.only or list(SCENARIOS)
+    for scenario in options.only:
+        for name in SCENARIOS[scenario]:
+            binary = getattr(options, name)
+            if not binary or not binary.is_file():
+                parser.error(f"the scenario {scenario} needs a binary as --{name}")
+    return options
 
 
-def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: bool) -> None:
-    """Forms a cluster of the old build, and upgrades it."""
-    with temp_dir() as home, closing(Cluster(Member, old, home, uses_tls=True)) as cluster:
+@contextmanager
+def released_cluster(binary: Path, is_prepared: bool = False) -> Iterator[Cluster[Member]]:
+    print(f"version {version(binary.resolve())}, formed by {'prepared files' if is_prepared else 'tickets'}")
+    with temp_dir() as home, closing(Cluster(Member, binary.resolve(), home, uses_tls=True)) as cluster:
         if is_prepared:
             ports = local.free_ports(3)
             cluster.prepare(*ports[:2])
             cluster.form_prepared(ports)
         else:
             cluster.form(3)
-        cluster.install_licenses({**LARGE_LICENSE, "stack": "enterprise"})
-
-        upgrade = Upgrade(cluster, current_binary())
-        upgrade.run(not options.no_finalize, victim, options.brief)
-
-    print(upgrade.clients.summary())
-    for wait, description in upgrade.clients.waits:
-        print(f"{wait:5.2f} s {'    ' if wait <= AIM_SECONDS else 'LONG'} {description}")
+        yield cluster
 
 
 def main() -> None:
     options = arguments()
-    for old in options.old:
-        expect(old.is_file(), f"{old} is a file")
-
+    new = current_binary()
     victims = [options.victim] if options.victim else list(VICTIMS)
-    for old in map(Path.resolve, options.old):
-        for is_prepared in FORMED_BY[options.formed_by]:
-            if is_prepared and not is_at_least(old, (0, 3)):
-                expect(options.formed_by == "both", f"version {version(old)} supports prepared files")
-                continue
-            print(f"from version {version(old)}, formed by {'prepared files' if is_prepared else 'tickets'}", flush=True)
-            for victim in victims[:1] if options.no_finalize else victims:
-                campaign(options, old, victim, is_prepared)
+    variants = list(itertools.product(FORMED_BY[options.formed_by], victims[:1] if options.no_finalize else victims))
+
+    if "rolling" in options.only:
+        for is_prepared, victim in variants:
+            with released_cluster(options.old, is_prepared) as cluster:
+                Upgrade(cluster, new).run(not options.no_finalize, victim, options.brief)
+
+    if "unfinalized" in options.only:
+        is_prepared, victim = variants[-1]
+        with released_cluster(options.older, is_prepared) as cluster:
+            older.start_all_with(cluster, options.old.resolve())
+            expect_equal(older.rules(cluster), {older.OLDEST_SERVED_RULES - 1}, "the rules under the latest release", show=True)
+            Upgrade(cluster, new).run(not options.no_finalize, victim, options.brief)
+
+    if "mixed" in options.only:
+        with released_cluster(options.older) as cluster:
+            older.upgrade_one_by_one(cluster, new)
+
+    if "stopped" in options.only:
+        with released_cluster(options.oldest) as cluster:
+            older.upgrade_at_once(cluster, new)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Writes of rules 9 and later, which the upgrade soak repeats in every step so that both builds propose and decide them."""
+"""Writes of many kinds, which the upgrade soak repeats in every step so that both builds propose and decide them."""
 
 from datetime import date, timedelta
 from typing import Any
@@ -44,6 +44,7 @@ class Workload:
         self.rounds = 0
         self.has_waiting_jobs = False
         self.revoked: list[str] = []
+        self.moved: list[str] = []
         self.queue_credentials: dict[str, dict[str, str]] = {}
 
         client = self.client(cluster.members[0])
@@ -92,26 +93,24 @@ class Workload:
         client.call(200, "PUT", "/api/v1/users/nightly/trust", {"rules": rules, "intended": [rules[self.rounds % 2]]})
         text = client.sign(f"round-{self.rounds}", {"label": f"Round {self.rounds}", "quota": "1GB"})
         self.license = client.call(201, "POST", f"/api/v1/licenses/{self.license}/replace", text).get("id")
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 10:
-            self.send_backlog(client)
-            self.run_short_jobs(client)
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 11:
-            self.share_queue(client)
-            self.take_turns(client)
-            self.report_gap(client)
-            # The state then remembers which API token has obtained a seat token.
-            client.call(201, "POST", f"/api/v1/sessions/{self.long_job}/claim")
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 12:
-            unused_seats.run_jobs(client)
-            self.report_levels(client)
-            self.repeat_revocations(client)
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 13:
-            rules_13.replace_renewal(client, f"renewal-{self.rounds}")
-            borrowed_seats.try_to_end_early(client, f"portable-{self.rounds}")
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 14:
-            self.send_duplicates(client)
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 15:
-            self.accept_expiry(client)
+
+        self.send_backlog(client)
+        self.run_short_jobs(client)
+        self.share_queue(client)
+        self.take_turns(client)
+        self.report_gap(client)
+        # The state then remembers which API token has obtained a seat token.
+        client.call(201, "POST", f"/api/v1/sessions/{self.long_job}/claim")
+        unused_seats.run_jobs(client)
+
+        self.report_levels(client)
+        self.repeat_revocations(client)
+        rules_13.replace_renewal(client, f"renewal-{self.rounds}")
+        borrowed_seats.try_to_end_early(client, f"portable-{self.rounds}")
+        self.send_duplicates(client)
+        self.accept_expiry(client)
+
+        # The latest release may still have the rules of the one before.
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 16:
             self.correct_usage(client)
             self.move_usage(client)
@@ -212,8 +211,9 @@ class Workload:
         rows = correct(client, f"{name}@relay", day, move_to="opened")
         expect_equal([row["moved_to"] for row in rows], ["opened"], "the billed pool")
 
-        if self.rounds % 2 == 0:
-            rows = correct(client, f"moved-{self.rounds - 1}@relay", day, undo=True)
+        self.moved.append(f"{name}@relay")
+        if len(self.moved) % 2 == 0:
+            rows = correct(client, self.moved[-2], day, undo=True)
             expect_equal([row["moved_to"] for row in rows], [None], "the billed pool after the move was undone")
 
     def run_short_jobs(self, client: Client) -> None:
