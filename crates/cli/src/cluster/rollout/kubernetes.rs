@@ -61,15 +61,12 @@ impl Kubernetes {
         let count = |value: &Value| value.as_u64().unwrap_or_default();
         Ok(StatefulSet {
             name: name.to_owned(),
-            resource_version: string(&metadata["resourceVersion"]),
             checksum: metadata["annotations"]["checksum/template"].as_str().map(str::to_owned),
             is_observed: status["observedGeneration"] == metadata["generation"],
             replicas: count(&set["spec"]["replicas"]),
             existing: count(&status["replicas"]),
             updated: count(&status["updatedReplicas"]),
             available: count(&status["availableReplicas"]),
-            creates_outdated_pods: count(&set["spec"]["updateStrategy"]["rollingUpdate"]["partition"]) > 0
-                && status["currentRevision"] != status["updateRevision"],
             update_revision: string(&status["updateRevision"]),
         })
     }
@@ -87,17 +84,6 @@ impl Kubernetes {
             }
         }
         Ok(pods)
-    }
-
-    /// Makes all new pods start with the latest revision, unless the StatefulSet has changed since it was read. The 0.4
-    /// chart sets a partition, below which Kubernetes creates pods from `currentRevision`. That field is therefore
-    /// overwritten. Later charts neither need nor permit this.
-    pub(super) async fn use_latest_revision(&self, set: &StatefulSet) -> Result<(), String> {
-        let patch = json!({
-            "metadata": { "resourceVersion": set.resource_version },
-            "status": { "currentRevision": set.update_revision },
-        });
-        self.send(Method::PATCH, &format!("{}/status", self.set_path(&set.name)), Some(patch)).await.map(drop)
     }
 
     /// Deletes a pod, unless it has changed since it was read.
@@ -136,12 +122,11 @@ impl Kubernetes {
 
     /// Returns the response, or `None` if the object does not exist.
     async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Option<Value>, String> {
-        let content_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
         // The token is read each time, because the kubelet rotates it.
         let mut request =
             self.http.request(method, format!("{}/{path}", self.server)).bearer_auth(account_file("token")?);
         if let Some(body) = body {
-            request = request.header(CONTENT_TYPE, content_type).body(body.to_string());
+            request = request.header(CONTENT_TYPE, "application/json").body(body.to_string());
         }
 
         let failed = |error: HttpError| format!("request to the API server failed: {error}");

@@ -110,11 +110,6 @@ impl Rollout {
             let message = format!("all pods are ready and have revision {}", set.update_revision);
             return Ok(Progress { is_complete: true, message });
         }
-        // The 0.4 chart sets a partition, below which a deleted pod would come back with the old revision.
-        if set.is_observed && set.creates_outdated_pods {
-            api.use_latest_revision(&set).await?;
-            return Ok(Progress::incomplete(format!("new pods now get revision {}", set.update_revision)));
-        }
 
         let pods = api.pods(&set).await?;
         let message = match plan::next(&set, &pods) {

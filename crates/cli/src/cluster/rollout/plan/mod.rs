@@ -12,7 +12,6 @@ pub(super) const STUCK_AFTER: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Default)]
 pub(super) struct StatefulSet {
     pub(super) name: String,
-    pub(super) resource_version: String,
     /// The chart's checksum of the pod template and the number of replicas.
     pub(super) checksum: Option<String>,
     /// True if the status describes the latest spec.
@@ -23,8 +22,6 @@ pub(super) struct StatefulSet {
     pub(super) updated: u64,
     /// Number of pods that have been ready for `minReadySeconds`.
     pub(super) available: u64,
-    /// True if a partition, which the 0.4 chart sets, makes new pods start with an old revision.
-    pub(super) creates_outdated_pods: bool,
     /// The revision of the latest pod template.
     pub(super) update_revision: String,
 }
