@@ -23,11 +23,11 @@ from testkit.node import Node
 from testkit.tool import run_main
 from testkit.web import Response
 
-from released import questions
 from released.answers import parse_body
 from released.check import Verdict, print_verdict
 from released.compare import Difference, differences
 from released.opened import RunningFixture, open_fixture
+from released.record import recorded_requests
 
 FIXTURES = ROOT / "tests" / "released" / "0.1"
 STORED_BACKUP = ROOT / "tests" / "golden" / "rules-5.backup"
@@ -38,19 +38,16 @@ STOP_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 LATE_SECONDS = 120
 """How much later the time in a response can be. The node steps to its system clock, which is a minute ahead."""
 
-NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us)"
+NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us|running_ms)"
 LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
 EXPECTED_DIFFERENCES = [
     (r"/api/v1/(usage/days|seats/.*/history).*", r".*\.states?", "the rest of the backup's day is unknown"),
-    (r"/api/v1/pools.*", r".*\.gate", "the restored cluster has the newest rules, under which pools have gates"),
-    (r"/api/v1/seats/[^/]+", r"\.(rules\.order|limits)", "it has the newest rules, under which queues have an order and limits"),
-    (LEASES, r".*\.keeps_places", "it has the newest rules, under which a job that returns an unused seat keeps its place"),
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
     (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has passed"),
     (r"/api/v1/cluster", r"\.(applied_seq|digest|rules)", "records were added: newer rules, and the restore"),
-    (r"/api/v1/.*", r"(\.items\[\d+\])?\.etag", "it has the newest rules, under which editable objects have an ETag"),
     (r"/api/v1/cluster", r"\.restored_from", "it names the original cluster"),
     (r"/api/v1/cluster", r"\.former_members.*", "the nodes of the old cluster are no longer members"),
+    (r"/api/v1/cluster", r"\.backups\.last(_good)?", "a backup does not contain the record of its own completion"),
     (r"/api/v1/cluster", r"\.tickets", "tickets let nodes into the old cluster"),
     (r"/api/v1/journal.*", r"\.cluster_id", "the restored cluster has a new id"),
     (r"/_nodes/(_all/)?http", r"\.nodes\.[15]", "named by the node's id"),
@@ -58,9 +55,6 @@ EXPECTED_DIFFERENCES = [
     (LEASES, r".*\.(ends|last_beat)", "clients could not send heartbeats: they get one more lease"),
     (LEASES, r".*\.held_ms", "time has passed since the seats were taken"),
     (r"/api/v1/tokens(\?user=ann)?", r"\.items\[\d\]\.expires", "tokens of seats end with their leases"),
-    (r"/api/v1/tokens.*", r"\.items\[\d\]\.last_used", "it has the newest rules, under which a token's use is recorded"),
-    (r"/api/v1/whoami", r"\.seat", "it has the newest rules, under which a seat's token is limited to that seat"),
-    (r"/api/v1/seats/review/history.*", r"\.(items|total)", "the day's first lease begins its row"),
     (r"/svc/asyncFunctions.*", r".*\.(progress|updatedOn)", "functions make progress over time"),
     (r"/services/licenser/slaves\?count=2.*", r".*", "the cluster's id decides which page lists the node itself"),
 ]
@@ -153,9 +147,7 @@ def check(binary: Path) -> Verdict:
     verdict = Verdict()
     with open_fixture(binary, FIXTURES, archives=("node",)) as fixture:
         client = Client(fixture.node, fixture.home)
-        client.credentials = fixture.credentials()
-        requests = questions.all_requests(client)
-        verdict.judge("listing the requests", client.failures)
+        requests = recorded_requests(FIXTURES)
 
         # Save the backup first, because some requests change the state, such as those with a wrong password.
         fresh = fixture.home / "fresh.backup"
