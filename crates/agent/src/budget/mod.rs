@@ -278,7 +278,7 @@ impl Budget {
 
     fn state_of(&self, headroom: &Headroom, name: &str) -> GateState {
         let known = self.gate.as_ref().zip(headroom.pools.get(name));
-        known.map_or(GateState::Open, |(gate, pool)| GateState::of(pool, gate.thresholds))
+        known.map_or(GateState::Open, |(gate, pool)| GateState::of(name, pool, gate.thresholds))
     }
 
     /// Returns true if a slave's unreported bytes may change the state of its gate.
@@ -290,7 +290,7 @@ impl Budget {
         pending.iter().filter(|(_, bytes)| **bytes > 0).any(|(slave, bytes)| {
             let Some(Some(name)) = headroom.slaves.get(slave) else { return false };
             let Some(pool) = headroom.pools.get(name) else { return false };
-            let Some(budget) = record::budget(pool) else { return false };
+            let Some(budget) = record::budget(name, pool) else { return false };
             match self.state_of(headroom, name) {
                 GateState::Open => *bytes >= budget / BURST_DIVISOR,
                 GateState::Near => true,

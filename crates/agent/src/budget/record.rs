@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange, WHOLE};
+use quartermaster_core::domain::pool::AUTOMATIC_PREFIX;
 use quartermaster_types::api::{PoolHeadroom, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -35,9 +36,13 @@ pub enum GateState {
 
 impl GateState {
     /// Returns the state of a pool's gate. The agent's own thresholds replace those of the pool.
-    pub(super) fn of(pool: &PoolHeadroom, own: Thresholds) -> GateState {
-        let (Some(gate), Some(budget)) = (pool.gate, budget(pool)) else { return GateState::Open };
-        let policy = GatePolicy { near_at: gate.near_at.0, close_at: gate.close_at.0, warn_only: gate.warn_only };
+    pub(super) fn of(name: &str, pool: &PoolHeadroom, own: Thresholds) -> GateState {
+        let Some(budget) = budget(name, pool) else { return GateState::Open };
+        let policy = pool.gate.map_or_else(GatePolicy::default, |gate| GatePolicy {
+            near_at: gate.near_at.0,
+            close_at: gate.close_at.0,
+            warn_only: gate.warn_only,
+        });
         let policy = policy.with(PolicyChange { near_at: own.near_at, close_at: own.close_at, warn_only: None });
 
         // A threshold is a share of the budget, in which `WHOLE` stands for 100%.
@@ -54,10 +59,17 @@ impl GateState {
 }
 
 /// Returns the budget that currently limits a pool, if any.
-pub(super) fn budget(pool: &PoolHeadroom) -> Option<u64> {
-    // An operator may have opened the gate. The agent does not check `open_until` against its clock, so the gate stays
-    // open until a response no longer has that field.
-    pool.gate.filter(|gate| gate.open_until.is_none())?.budget_bytes
+pub(super) fn budget(name: &str, pool: &PoolHeadroom) -> Option<u64> {
+    match pool.gate {
+        // An operator has opened the gate. The agent does not check `open_until` against its clock, so the gate stays
+        // open until a response no longer has that field.
+        Some(gate) if gate.open_until.is_some() => None,
+        Some(gate) => gate.budget_bytes,
+        // The record that an agent of version 0.4 has saved has no gate settings, so the quota serves as the budget. A
+        // quota of zero, or that of an automatically created pool, was probably not meant as one.
+        None if pool.quota_bytes == 0 || name.starts_with(AUTOMATIC_PREFIX) => None,
+        None => Some(pool.quota_bytes),
+    }
 }
 
 impl fmt::Display for GateState {
@@ -124,7 +136,7 @@ impl Record {
         let pools = self.pools(now_ms);
         let entry = |name: &String| {
             let pool = pools.and_then(|pools| pools.get(name));
-            match pool.map_or(GateState::Open, |pool| GateState::of(pool, thresholds)) {
+            match pool.map_or(GateState::Open, |pool| GateState::of(name, pool, thresholds)) {
                 GateState::Open => Entry::default(),
                 state => Entry { state, until: self.day_ends.millis() / 1_000 },
             }

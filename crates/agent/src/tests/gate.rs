@@ -244,3 +244,20 @@ fn idle_names_do_not_displace_a_closed_team() {
     assert_eq!(slaves.len(), 2_000);
     assert!(["pr-0@h", "shop@h", "web@h"].iter().all(|slave| slaves.iter().any(|one| one == slave)));
 }
+
+#[test]
+fn a_record_of_version_0_4_uses_each_quota_as_the_budget_unless_it_is_zero() {
+    let file = |quota_bytes| {
+        let mut response = headroom(990, 100);
+        for pool in response.pools.values_mut() {
+            pool.gate = None;
+            pool.quota_bytes = quota_bytes;
+        }
+        let site = Site::new();
+        site.open("", NOW_MS).update(response, &BTreeMap::new(), NOW_MS);
+        site.file()
+    };
+
+    assert!(file(1_000).contains("closed"));
+    assert_eq!(file(0), OPEN);
+}
