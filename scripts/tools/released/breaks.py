@@ -14,7 +14,11 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS: list[Break] = []
+BREAKS = [
+    Break(r"commands: quartermaster (cluster status|user whoami):", "hidden commands `cluster status` and `user whoami`"),
+    Break(r"commands: quartermaster bench fleet: .*\.--old-(agents|clients):", "`--old-agents` and `--old-clients`"),
+    Break(r"GET /api/v1/attention as admin: old_agents\(", "no longer lists agents of 0.4"),
+]
 
 
 def find(difference: str) -> Break | None:

@@ -15,7 +15,7 @@ ENTRY = re.compile(r" {2,6}(-|<|\[)")
 CLIENT = "Client options"
 SEE_CLIENT = "`quartermaster --help` for client options"
 """The line by which a command refers to the options that all commands accept."""
-HIDDEN = {"": ["bench", "message"], "cluster": ["status", "rollout"], "user": ["whoami"]}
+HIDDEN = {"": ["bench", "message"], "cluster": ["rollout"]}
 """The commands that the help does not list, by their parent."""
 OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster", "cluster_id"}
 """The labels whose values are names of objects. All other labels have a fixed set of values."""

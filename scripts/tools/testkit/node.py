@@ -27,10 +27,6 @@ def version(binary: Path) -> str:
     return run(binary, "--version").stdout.split()[1]
 
 
-def is_at_least(binary: Path, release: tuple[int, int]) -> bool:
-    return tuple(map(int, version(binary).split(".")[:2])) >= release
-
-
 def names_request_threads(flags: Iterable[object]) -> bool:
     """Returns true if these flags of `serve`, or the configuration file among them, set the request threads."""
     words = [word for flag in flags for word in str(flag).split("=", 1)]
