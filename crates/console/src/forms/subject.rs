@@ -23,7 +23,7 @@ use crate::visit::Visit;
 pub(super) enum Subject {
     /// Nothing that exists yet.
     None,
-    /// A new object whose name must not exist yet in this API list.
+    /// A new object whose name must not exist yet.
     New,
     /// An item of this API list, and the field with its display name.
     Item(&'static str, &'static str),

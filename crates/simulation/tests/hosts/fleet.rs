@@ -9,9 +9,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use fastrand::Rng;
-use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use quartermaster_testkit::for_each_seed;
 use quartermaster_testkit::world::{DAY_MS, START};
 use quartermaster_types::api::Timestamp;
@@ -260,7 +259,7 @@ fn pools_get_the_usage_of_cloned_and_renamed_hosts_or_status_says_why_not() {
 
 #[test]
 fn clones_of_a_template_are_billed_to_their_teams() {
-    for rules in [RULES_10, NEWEST_RULES] {
+    for rules in [OLDEST_SERVED_RULES, NEWEST_RULES] {
         let mut fleet = Fleet::new(rules, 0);
         fleet.install("template", false);
         fleet.write(0, 100);
@@ -298,13 +297,11 @@ fn an_id_from_an_older_version_is_kept_until_an_operator_changes_it() {
 }
 
 #[test]
-fn a_lost_state_directory_is_on_the_statement_once_the_upgrade_is_finalized() {
-    let mut fleet = Fleet::new(RULES_10, 0);
+fn a_lost_state_directory_is_on_the_statement() {
+    let mut fleet = Fleet::new(NEWEST_RULES, 0);
     fleet.install("web-1", false);
     fleet.lose_state(0);
-    assert_eq!(fleet.statement()["possible_overlaps"], Value::Null);
 
-    fleet.site.cluster.run(Command::UpgradeRules { rules: NEWEST_RULES });
     fleet.check();
     let overlap = &fleet.statement()["possible_overlaps"][0];
     assert_eq!((&overlap["slave"], &overlap["bytes"]), (&json!("web-1"), &json!(500)));
@@ -355,7 +352,7 @@ fn a_rebuilt_host_with_new_logs_has_no_overlap() {
 
 #[test]
 fn a_move_takes_effect_on_its_day_while_the_agent_is_stopped() {
-    for (rules, days_in_new_pool) in [(RULES_10, 1), (NEWEST_RULES, 7)] {
+    for rules in [OLDEST_SERVED_RULES, NEWEST_RULES] {
         let mut fleet = Fleet::new(rules, 0);
         fleet.install("web-1", false);
         fleet.write(0, 100);
@@ -368,7 +365,7 @@ fn a_move_takes_effect_on_its_day_while_the_agent_is_stopped() {
         fleet.run(0);
 
         let days: Vec<u32> = fleet.site.bills()["shop"].keys().copied().collect();
-        assert_eq!(days, Vec::from_iter(day(START) + 9 - days_in_new_pool..=day(START) + 8));
+        assert_eq!(days, Vec::from_iter(day(START) + 2..=day(START) + 8));
     }
 }
 

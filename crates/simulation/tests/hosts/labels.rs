@@ -1,6 +1,6 @@
 //! The labels of slaves whose ids are GUIDs.
 
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_12};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use quartermaster_testkit::world::DAY_MS;
 use quartermaster_types::api::Timestamp;
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ fn index_firewall(site: &mut Site) {
 
 #[test]
 fn an_indexer_is_named_by_a_person_and_never_after_a_sender() {
-    for rules in [RULES_12, NEWEST_RULES] {
+    for rules in [OLDEST_SERVED_RULES, NEWEST_RULES] {
         let mut site = site(rules, host("web-1", Style::SPLUNK));
         for _ in 0..2 {
             index_firewall(&mut site);

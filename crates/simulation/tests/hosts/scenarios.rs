@@ -3,7 +3,7 @@
 use std::fs;
 
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_simulation::Fault;
 use quartermaster_testkit::world::{DAY_MS, START};
 use quartermaster_types::api::Timestamp;
@@ -163,23 +163,6 @@ fn content_from_the_millisecond_of_the_first_scan_is_existing_content() {
 
         site.settle();
         assert_eq!((daily(&site), site.hosts[0].status("left_out_bytes")), (vec![0; 6], 700), "{style:?}");
-    }
-}
-
-#[test]
-fn under_older_rules_logs_of_final_days_count_today_and_counters_are_set_aside() {
-    for style in [Style::PLAIN, Style::SPLUNK] {
-        let mut site = site(RULES_9, Setup { has_counter: true, ..host("web-1", style) });
-        site.settle();
-        site.cluster.stop();
-        site.hosts[0].write(700);
-        site.hosts[0].run(6);
-        site.pass(5 * DAY_MS);
-
-        site.settle();
-        assert_eq!(daily(&site), [0, 0, 0, 0, 0, 700]);
-        assert_eq!(site.hosts[0].status("set_aside_bytes"), 700);
-        assert!(site.hosts[0].path.take_trace().iter().all(|sent| !sent.line.ends_with("/late")));
     }
 }
 
