@@ -3,6 +3,7 @@
 import json
 import multiprocessing
 import os
+import re
 import shutil
 from collections.abc import Iterable
 from itertools import islice
@@ -97,6 +98,10 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
         check_finalizing(verdict, fixture)
         if release >= (0, 2):
             check_restore(verdict, fixture)
+
+    if release == version_of(FIXTURES[-1]):
+        with open_fixture(binary, directory) as fixture:
+            check_seventh_day(verdict, fixture)
 
     if release >= (0, 3):
         with open_fixture(binary, directory, archives=("node", "user")) as fixture:
@@ -216,6 +221,32 @@ def check_finalizing(verdict: Verdict, fixture: RunningFixture) -> None:
     signed = ["--ca", fixture.home / "operator" / "ca.pem", "--checkpoint", position] if position.exists() else []
     result = run(fixture.binary, "journal", "verify", "--data-dir", fixture.node.data, *signed, clock=fixture.clock, check=False)
     verdict.judge("journal verify", [result.stderr] if result.returncode else [])
+
+
+def check_seventh_day(verdict: Verdict, fixture: RunningFixture) -> None:
+    """Checks that a node that has counted seven days finalizes its upgrade as it starts, unless its setting holds that."""
+    node = fixture.node
+    client = Client(node, fixture.home)
+    count = node.data / "running-time"
+    wait_until("the node has saved its running time", count.exists)
+    before = client.call(200, "GET", "/api/v1/cluster")["rules"]
+
+    def restart_after(days: int, *flags: str) -> None:
+        node.stop()
+        saved = count.read_text(encoding="utf-8")
+        count.write_text(re.sub(r"seconds = \d+", f"seconds = {days * 86_400}", saved), encoding="utf-8")
+        node.flags = ("--config", fixture.home / "serve.toml", *flags)
+        node.start()
+
+    for days, flags in ((6, []), (7, ["--hold-upgrade"])):
+        restart_after(days, *flags)
+        cluster = client.call(200, "GET", "/api/v1/cluster")
+        [member] = cluster["members"]
+        found = (cluster["rules"], member["running_ms"] // 86_400_000, member.get("holds_upgrade", False))
+        verdict.expect(f"rules, days and hold after {days} days", (before, days, bool(flags)), found)
+
+    restart_after(7)
+    check_newest_rules(verdict, "after seven days", client)
 
 
 def check_restore(verdict: Verdict, fixture: RunningFixture) -> None:
