@@ -370,7 +370,7 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_presentation::health::Advice as _;
+    use quartermaster_presentation::health::ItemBuilder as _;
 
     use super::*;
 

@@ -16,7 +16,8 @@ use quartermaster_client::types::{
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Advice as _, Digest, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, kinds, problems,
+    self, Digest, ItemBuilder as _, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, kinds,
+    problems,
 };
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};

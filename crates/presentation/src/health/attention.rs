@@ -52,7 +52,7 @@ fn item_of_any_kind(severity: Severity, topic: Topic, kind: &str, text: String) 
 }
 
 /// Builder methods for an [`AttentionItem`].
-pub trait Advice {
+pub trait ItemBuilder {
     /// Sets the next step and, unless `arguments` is empty, the suggested command.
     fn next(self, step: &str, arguments: &str) -> Self;
 
@@ -69,7 +69,7 @@ pub trait Advice {
     fn summarizes(self, count: usize) -> Self;
 }
 
-impl Advice for AttentionItem {
+impl ItemBuilder for AttentionItem {
     fn next(self, step: &str, arguments: &str) -> AttentionItem {
         let command = (!arguments.is_empty()).then(|| format!("quartermaster {arguments}"));
         AttentionItem { next_step: step.to_owned(), command, ..self }

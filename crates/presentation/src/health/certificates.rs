@@ -6,7 +6,7 @@ use quartermaster_types::api::{AttentionItem, Cluster, Member, Timestamp};
 use quartermaster_types::duration::DAY_MS;
 
 use super::attention::warning;
-use super::{Advice as _, kinds, quoted};
+use super::{ItemBuilder as _, kinds, quoted};
 
 /// Certificates are listed this many days before they expire.
 const WARNING_DAYS: u64 = 30;

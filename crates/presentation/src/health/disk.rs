@@ -9,7 +9,7 @@ use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::human;
 
 use super::attention::warning;
-use super::{Advice as _, item, kinds};
+use super::{ItemBuilder as _, item, kinds};
 
 /// A disk is nearly full if it has less than this much free space, or less than 10%.
 const MIN_FREE_BYTES: u64 = 1 << 30;

@@ -2,7 +2,7 @@
 
 use quartermaster_types::api::{AttentionItem, ForecastKind, Severity};
 
-use super::{Advice as _, item, kinds};
+use super::{Advice, ItemBuilder as _, item, kinds};
 
 /// A kind of attention item.
 #[derive(Debug)]
@@ -25,6 +25,12 @@ pub struct Kind {
     /// True if a viewer does not see the items, so that they have no metric.
     pub is_private: bool,
     summary: Summary,
+}
+
+impl PartialEq for Kind {
+    fn eq(&self, other: &Kind) -> bool {
+        self.name == other.name
+    }
 }
 
 /// How soon a warning hurts, whatever its deadline.
@@ -60,6 +66,12 @@ impl Kind {
     /// Returns true if the item has this kind.
     pub fn includes(&self, item: &AttentionItem) -> bool {
         item.kind == self.name
+    }
+
+    /// Returns the text and the advice of the item that stands for `count` unlisted ones.
+    pub fn summarize(&self, count: usize) -> (String, Advice) {
+        let Summary { text, step, command } = self.summary;
+        (text.replace('#', &count.to_string()), Advice::new(step, command))
     }
 
     /// Returns the summary of `count` items that are not listed. It ranks like `worst`, the first of them.

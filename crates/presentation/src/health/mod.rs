@@ -7,15 +7,17 @@ mod attention;
 mod certificates;
 mod command;
 mod disk;
+mod finding;
 mod forecast;
 mod kind;
 pub mod kinds;
 mod ranking;
 mod upgrade;
 
-pub use attention::{Advice, attention, item, item_of_message, problems, quoted};
+pub use attention::{ItemBuilder, attention, item, item_of_message, problems, quoted};
 pub use certificates::distrusts;
 pub use command::{ACCEPT_EXPIRY, option, with_name};
+pub use finding::{Advice, Fact, Finding, Visibility};
 pub use forecast::upcoming;
 pub use kind::{Impact, Kind};
 use quartermaster_types::api::{Backup, Cluster, Member, MemberRole};

@@ -4,7 +4,7 @@ use quartermaster_core::domain::state::{FINALIZE_AFTER, OLDEST_SERVED_RULES};
 use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
 use quartermaster_types::duration::millis;
 
-use super::{Advice, is_up, item, kinds};
+use super::{ItemBuilder as _, is_up, item, kinds};
 
 /// An upgrade is overdue once any member has run the new release for this many days.
 const OVERDUE_DAYS: u64 = 30;

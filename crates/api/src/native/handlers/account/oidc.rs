@@ -10,7 +10,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::{group_link, trust_rule};
-use quartermaster_presentation::health::{Advice as _, item, kinds, quoted};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, quoted};
 use quartermaster_replica::Reply;
 
 use super::user_group;

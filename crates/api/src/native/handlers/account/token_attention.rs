@@ -4,7 +4,7 @@ use quartermaster_core::domain::account::token_use::expiring;
 use quartermaster_core::domain::account::user::{Right, Token};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::credentials::LOGIN_LABEL;
-use quartermaster_presentation::health::{Advice as _, item, kinds, option};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 
 use crate::auth::Caller;

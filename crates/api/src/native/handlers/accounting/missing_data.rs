@@ -7,7 +7,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
 
 use super::sheet::{Cell, text};
 use crate::native::handlers::attention::{Scope, shortlist};

@@ -3,7 +3,7 @@
 use quartermaster_core::domain::cluster::backup::Backups;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_presentation::health::{Advice as _, item, kinds};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
 use quartermaster_types::duration;
 
 use crate::Context;

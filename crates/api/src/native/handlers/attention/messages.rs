@@ -17,7 +17,7 @@ use quartermaster_core::projection::license::expiry::{ends_in_lockout, lapsed_ac
 use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category, old_expiries};
 use quartermaster_presentation::convert;
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
-use quartermaster_presentation::health::{ACCEPT_EXPIRY, Advice as _, Kind, item, kinds, option, with_name};
+use quartermaster_presentation::health::{ACCEPT_EXPIRY, ItemBuilder as _, Kind, item, kinds, option, with_name};
 use quartermaster_presentation::issuing::own::Amount;
 use quartermaster_presentation::issuing::short_id;
 

@@ -4,10 +4,12 @@
 //! suggested command, `about` names the affected object, and `offer` sets the remedy.
 
 mod backups;
+mod describe;
 mod messages;
 mod outlook;
 mod overages;
 mod scope;
+mod select;
 pub(in crate::native) mod shortlist;
 mod silence;
 mod unused_quota;
@@ -19,11 +21,13 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
-use quartermaster_presentation::health::{Advice as _, item, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option};
 use quartermaster_replica::View;
 use quartermaster_system::zone::Zone;
 
+use self::describe::describe;
 pub(in crate::native) use self::scope::Scope;
+use self::select::select;
 use super::account::{oidc, token_attention};
 use super::accounting::missing_data;
 use super::gate::agent;
@@ -68,7 +72,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         backups::apply_schedule(&mut items, cx, state, Moment(cluster.time.millis()));
     }
 
-    items.extend(no_license(state));
+    items.extend(shown(no_license(state), state, scope));
     items.extend(untrusted_licenses(state, scope));
     items.extend(unused_quota::unlisted_slaves(state));
     items.extend(limited_accounts(state, scope));
@@ -102,6 +106,11 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items
 }
 
+/// Selects and describes the findings of one producer.
+fn shown<'a>(findings: impl IntoIterator<Item = Finding<'a>>, state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+    select(findings, scope).into_iter().flat_map(|list| describe(list, state, scope.is_overview)).collect()
+}
+
 /// Offers a new license instead of a larger quota for the pool of a free or trial license, which cannot be edited.
 fn replace_impossible_remedies(items: &mut [AttentionItem], state: &State) {
     let is_fixed = |name: &str| state.pools.by_name.get(name).is_some_and(|pool| pool.fixed);
@@ -115,7 +124,7 @@ fn replace_impossible_remedies(items: &mut [AttentionItem], state: &State) {
 
 /// Returns a warning if the only valid licenses are built-in ones, and none of them belongs to the active license
 /// group.
-fn no_license(state: &State) -> Option<AttentionItem> {
+fn no_license(state: &State) -> Option<Finding<'_>> {
     let mut valid =
         state.licensing.licenses.values().filter(|license| license.status(state, state.now) == LicenseStatus::Valid);
     let is_active = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
@@ -123,11 +132,15 @@ fn no_license(state: &State) -> Option<AttentionItem> {
         valid.any(|license| license.format != Format::Builtin || license.meters().any(|meter| is_active(&meter.group)));
 
     // A cluster that only monitors other license servers needs no license.
-    (!has_license && state.sources.is_empty()).then(|| {
-        item(Severity::Warn, Topic::License, kinds::NO_LICENSE, "no valid license is installed")
-            .next("record a vendor's license with license issue --from FILE, or trust an issuer's key and install its license", "license add FILE")
-            .offer(Remedy::InstallLicense, "")
-    })
+    if has_license || !state.sources.is_empty() {
+        return None;
+    }
+
+    Some(Fact::new(kinds::NO_LICENSE, Topic::License).worded(|| {
+        let step = "record a vendor's license with license issue --from FILE, or trust an issuer's key and install its license";
+        let advice = Advice::new(step, "license add FILE").offer(Remedy::InstallLicense, "");
+        ("no valid license is installed".to_owned(), advice)
+    }))
 }
 
 /// Returns warnings for licenses whose key has been distrusted.

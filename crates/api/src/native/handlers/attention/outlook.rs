@@ -7,7 +7,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::status::forecast::{Basis, Item, by_kind};
 use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_core::projection::usage::UsageHistory;
-use quartermaster_presentation::health::{Advice as _, item, kinds, option};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option};
 use quartermaster_types::duration::DAY_MS;
 
 use super::{Scope, shortlist};

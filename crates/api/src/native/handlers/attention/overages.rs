@@ -8,7 +8,7 @@ use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::select::fullness;
 use quartermaster_core::projection::status::overage::{self, Overage};
-use quartermaster_presentation::health::{Advice as _, Kind, item, kinds, option};
+use quartermaster_presentation::health::{ItemBuilder as _, Kind, item, kinds, option};
 use quartermaster_types::quantity::used_of;
 
 use super::Scope;

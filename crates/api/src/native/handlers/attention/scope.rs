@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_presentation::health::MAX_PER_KIND;
+use quartermaster_presentation::health::{Fact, MAX_PER_KIND};
 
 use crate::error::BadRequest;
 use crate::native::schema::AttentionItem;
@@ -38,6 +38,12 @@ impl<'a> Scope<'a> {
     /// Selects as many items as a request can.
     pub(super) const fn everything() -> Scope<'a> {
         Scope { per_kind: MAX_PER_KIND, is_overview: false, names: BTreeSet::new() }
+    }
+
+    /// Returns true if the request is about all objects, or about one of the fact's names.
+    pub(super) fn selects(&self, fact: &Fact) -> bool {
+        let mut names = std::iter::once(&fact.name).chain(&fact.other_names);
+        self.names.is_empty() || names.any(|name| self.names.contains(name.as_str()))
     }
 
     pub(in crate::native) fn includes_all(&self) -> bool {

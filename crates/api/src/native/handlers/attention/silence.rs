@@ -5,7 +5,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data;
 use quartermaster_core::projection::status::silence;
-use quartermaster_presentation::health::{Advice as _, item, kinds, option};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::quantity::counted;
 

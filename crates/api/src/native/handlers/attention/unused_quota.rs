@@ -5,7 +5,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::domain::usage::placement::{chosen_pool, pool_for_all};
 use quartermaster_core::projection::slave::needs_pool;
-use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
 use quartermaster_types::quantity::exact;
 
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};

@@ -11,7 +11,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data::troubled_agents;
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{Advice as _, item, kinds};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
 
 use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::handlers::list::Rows;

@@ -13,7 +13,7 @@ use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
 use quartermaster_core::projection::slave::host_name::other_pool;
-use quartermaster_presentation::health::{Advice as _, item, kinds, option, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option, with_name};
 
 use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};

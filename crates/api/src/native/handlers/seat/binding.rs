@@ -14,7 +14,7 @@ use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holde
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seat::{Obstacle, idle_seats};
-use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;
 

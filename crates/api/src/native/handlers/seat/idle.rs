@@ -1,7 +1,7 @@
 //! Describes a type that has free seats, but none that a new job could get. The text says what the free ones are kept for.
 
 use quartermaster_core::projection::seat::{IdleSeats, Obstacle};
-use quartermaster_presentation::health::{Advice as _, option, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, option, with_name};
 use quartermaster_types::quantity::counted;
 
 use crate::native::schema::{AttentionItem, Remedy};

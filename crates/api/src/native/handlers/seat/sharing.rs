@@ -13,7 +13,7 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::queue::{self, Backlog};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::health::{Advice as _, item, kinds, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
 use quartermaster_types::quantity::counted;
 
 use super::{one, principal, requested_type};

@@ -8,7 +8,7 @@ use quartermaster_core::projection::source::sharing::{SharedUsage, Sharing, all_
 use quartermaster_core::projection::source::{
     NEARLY_FULL, current, expiries, fell_from, is_due, is_silent, is_unlicensed, one_line,
 };
-use quartermaster_presentation::health::{Advice as _, Kind, item, kinds, with_name};
+use quartermaster_presentation::health::{ItemBuilder as _, Kind, item, kinds, with_name};
 use quartermaster_types::duration::rough;
 
 use crate::native::handlers::attention::{Scope, shortlist};

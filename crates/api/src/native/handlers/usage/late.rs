@@ -14,7 +14,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, result_of};
 use quartermaster_core::domain::usage::report::CountedReport;
-use quartermaster_presentation::health::{Advice as _, item, kinds};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
 use quartermaster_replica::{Consistency, Reply};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::human;

@@ -10,7 +10,7 @@ use quartermaster_core::domain::accounting::correction::{self, CorrectUsage};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::usage::Dimension;
-use quartermaster_presentation::health::{Advice as _, item, kinds};
+use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
 use quartermaster_types::quantity::volume;
 use selection::{Selection, pool_text};
 
