@@ -73,7 +73,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     }
 
     items.extend(shown(no_license(state), state, scope));
-    items.extend(untrusted_licenses(state, scope));
+    items.extend(shown(untrusted_licenses(state), state, scope));
     items.extend(unused_quota::unlisted_slaves(state));
     items.extend(limited_accounts(state, scope));
     items.extend(misnamed::attention(state, scope));
@@ -144,18 +144,15 @@ fn no_license(state: &State) -> Option<Finding<'_>> {
 }
 
 /// Returns warnings for licenses whose key has been distrusted.
-fn untrusted_licenses(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let mut untrusted: Vec<_> = state.licensing.licenses.values().collect();
-    untrusted.retain(|license| {
-        license.status(state, state.now) == LicenseStatus::Untrusted && scope.includes(&hex::encode(license.id))
-    });
-
-    shortlist::of_one_kind(&untrusted, scope.per_kind, |license| {
+fn untrusted_licenses(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    let licenses = state.licensing.licenses.values();
+    licenses.filter(|license| license.status(state, state.now) == LicenseStatus::Untrusted).map(|license| {
         let id = hex::encode(license.id);
-        let text = format!("license {} grants nothing, because its key is no longer trusted", name_and_id(license));
-        let step = "replace it with a license that is signed with a trusted key, or remove it";
-        let warning = item(Severity::Warn, Topic::License, kinds::LICENSE_UNTRUSTED, text);
-        warning.next(step, &format!("license show {id:.12}")).about(&id)
+        Fact::new(kinds::LICENSE_UNTRUSTED, Topic::License).about(&id).worded(move || {
+            let text = format!("license {} grants nothing, because its key is no longer trusted", name_and_id(license));
+            let step = "replace it with a license that is signed with a trusted key, or remove it";
+            (text, Advice::new(step, &format!("license show {id:.12}")))
+        })
     })
 }
 
