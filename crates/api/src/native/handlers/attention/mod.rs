@@ -75,7 +75,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(shown(no_license(state), state, scope));
     items.extend(shown(untrusted_licenses(state), state, scope));
     items.extend(unused_quota::unlisted_slaves(state));
-    items.extend(limited_accounts(state, scope));
+    items.extend(shown(limited_accounts(state), state, scope));
     items.extend(misnamed::attention(state, scope));
     items.extend(misnamed::host_attention(state, scope));
     items.extend(late::attention(state));
@@ -157,14 +157,14 @@ fn untrusted_licenses(state: &State) -> impl Iterator<Item = Finding<'_>> {
 }
 
 /// Returns warnings for accounts that have reached a daily limit today.
-fn limited_accounts(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let limited: Vec<_> = fair_use::limited(state).filter(|(user, _)| scope.includes(user)).collect();
-    shortlist::of_one_kind(&limited, scope.per_kind, |(user, limit)| {
-        let text = format!("user {user} has reached the daily limit for {}", limit.what());
-        let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
-             fix the client and unlock the account";
-        item(Severity::Warn, Topic::Cluster, kinds::ACCOUNT_LIMITED, text)
-            .next(step, &format!("journal tail {}", option("--actor", user)))
-            .offer(Remedy::UnlockUser, user)
+fn limited_accounts(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    fair_use::limited(state).map(|(user, limit)| {
+        Fact::new(kinds::ACCOUNT_LIMITED, Topic::Cluster).also_about(user).worded(move || {
+            let text = format!("user {user} has reached the daily limit for {}", limit.what());
+            let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
+                 fix the client and unlock the account";
+            let command = format!("journal tail {}", option("--actor", user));
+            (text, Advice::new(step, &command).offer(Remedy::UnlockUser, user))
+        })
     })
 }
