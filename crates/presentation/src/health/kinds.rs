@@ -53,7 +53,9 @@ kinds! {
         LIMIT_EXCEEDED = Kind::new("limit_exceeded", WARNING, "More is in use than the licenses allow")
             .rest("more exceeded limits: #")
             .alerts(&["LimitExceeded"]);
-        LICENSE_NOTICE = Kind::new("license_notice", NOTE, "A license has a message from its issuer");
+        LICENSE_NOTICE = Kind::new("license_notice", NOTE, "A license has a message from its issuer")
+            .rest("more messages from the issuers of licenses: #")
+            .listed_by("list all of them", "status --all");
         FORECAST = Kind::new("forecast", NOTE, "Something will run out within 90 days. Only `status` adds these notes");
     }
 

@@ -21,7 +21,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
-use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option};
 use quartermaster_replica::View;
 use quartermaster_system::zone::Zone;
 
@@ -38,7 +38,7 @@ use super::{Call, Result, cluster};
 use crate::Context;
 use crate::auth::Caller;
 use crate::native::as_of;
-use crate::native::schema::{Attention, AttentionItem, Remedy, Severity, Topic};
+use crate::native::schema::{Attention, AttentionItem, Remedy, Topic};
 use crate::response::Response;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
@@ -93,10 +93,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
 
     items.extend(attention::items(state, has_leader, scope));
     items.extend(token_attention::items(state, caller, scope));
-    items.extend(notices(state).iter().take(scope.per_kind).map(|notice| {
-        item(Severity::Info, Topic::License, kinds::LICENSE_NOTICE, notice.as_str())
-            .next("contact the license's issuer", "")
-    }));
+    items.extend(shown(license_notices(state), state, scope));
 
     // The producers that never summarize have not applied the filter yet.
     items.retain(|item| item.summarizes.is_some() || scope.includes_item(item));
@@ -153,6 +150,13 @@ fn untrusted_licenses(state: &State) -> impl Iterator<Item = Finding<'_>> {
             let step = "replace it with a license that is signed with a trusted key, or remove it";
             (text, Advice::new(step, &format!("license show {id:.12}")))
         })
+    })
+}
+
+fn license_notices(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    notices(state).into_iter().map(|notice| {
+        let note = Fact::new(kinds::LICENSE_NOTICE, Topic::License);
+        note.worded(move || (notice.into(), Advice::new("contact the license's issuer", "")))
     })
 }
 
