@@ -74,7 +74,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
 
     items.extend(shown(no_license(state), state, scope));
     items.extend(shown(untrusted_licenses(state), state, scope));
-    items.extend(unused_quota::unlisted_slaves(state));
+    items.extend(shown(unused_quota::unlisted_slaves(state), state, scope));
     items.extend(shown(limited_accounts(state), state, scope));
     items.extend(misnamed::attention(state, scope));
     items.extend(misnamed::host_attention(state, scope));

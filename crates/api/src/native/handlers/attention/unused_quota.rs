@@ -1,17 +1,18 @@
 //! Attention items for licensed volume that slaves cannot use.
 
 use quartermaster_core::domain::license::stack::POOLABLE_GROUP;
+use quartermaster_core::domain::pool::Pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::domain::usage::placement::{chosen_pool, pool_for_all};
 use quartermaster_core::projection::slave::needs_pool;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
+use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, kinds, with_name};
 use quartermaster_types::quantity::exact;
 
-use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+use crate::native::schema::{AttentionItem, Remedy, Topic};
 
 /// Returns a warning if slaves that no pool lists are counted in a stack without quota, while another stack has some.
-pub(super) fn unlisted_slaves(state: &State) -> Option<AttentionItem> {
+pub(super) fn unlisted_slaves(state: &State) -> Option<Finding<'_>> {
     let pool = pool_for_all(state)?;
     if state.licensing.stacks.get(&pool.stack)?.quota_bytes > 0 {
         return None;
@@ -24,16 +25,18 @@ pub(super) fn unlisted_slaves(state: &State) -> Option<AttentionItem> {
         return None;
     }
 
-    let text = format!(
-        "the slaves that no pool lists use stack {}, which has no quota, while stack {} has {}",
-        pool.stack,
-        other.id,
-        exact(other.quota_bytes)
-    );
-    let step = format!("remove `*` from the slaves of pool {}, and give it to a pool of stack {}", pool.name, other.id);
-    let warning = item(Severity::Warn, Topic::Pool, kinds::UNLISTED_WITHOUT_QUOTA, text).about(&pool.name);
     // The deadline ranks this before the exceeded quotas that it causes.
-    Some(warning.next(&step, with_name("pool show", &pool.name, "").trim_end()).due(state.calendar.ends.into()))
+    let warning = Fact::new(kinds::UNLISTED_WITHOUT_QUOTA, Topic::Pool).about(&pool.name).due(state.calendar.ends);
+    Some(warning.worded(move || {
+        let Pool { name, stack, .. } = pool;
+        let text = format!(
+            "the slaves that no pool lists use stack {stack}, which has no quota, while stack {} has {}",
+            other.id,
+            exact(other.quota_bytes)
+        );
+        let step = format!("remove `*` from the slaves of pool {name}, and give it to a pool of stack {}", other.id);
+        (text, Advice::new(&step, &with_name("pool show", name, "")))
+    }))
 }
 
 /// Changes the advice to buy volume if a license for more is installed, but its group is not active. That is the case
