@@ -10,7 +10,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::convert::{group_link, trust_rule};
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, quoted};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, quoted};
 use quartermaster_replica::Reply;
 
 use super::user_group;
@@ -18,7 +18,7 @@ use crate::Context;
 use crate::auth::Caller;
 use crate::auth::oidc::{Claims, Provider};
 use crate::native::handlers::{Call, Result, account, bad_body, missing};
-use crate::native::schema::{AttentionItem, OidcProviderKind, Remedy, Severity, Topic};
+use crate::native::schema::{OidcProviderKind, Remedy, Topic};
 use crate::native::{errors, schema};
 use crate::oidc_login;
 use crate::oidc_login::SignInError;
@@ -210,28 +210,27 @@ fn broad_rules(state: &State) -> impl Iterator<Item = (&Name, &TrustRule)> {
 }
 
 /// Returns a warning for each broad rule. Only callers who manage users get them, because they reveal how to sign in.
-pub(in crate::native) fn broad_rule_attention(
-    state: &State,
+pub(in crate::native) fn broad_rule_findings<'a>(
+    state: &'a State,
     caller: Option<&Caller>,
-) -> impl Iterator<Item = AttentionItem> {
+) -> impl Iterator<Item = Finding<'a>> + use<'a> {
     let is_visible = caller.is_some_and(|caller| caller.may(Right::ManageUsers));
-    let rules = broad_rules(state).take_while(move |_| is_visible);
-    rules.map(|(user, rule)| {
-        let text =
-            format!("the jobs of strangers may be able to sign in as {user}, by the trust rule `{}`", rule.label());
-        item(Severity::Warn, Topic::Cluster, kinds::BROAD_TRUST_RULE, text)
-            .next(
-                "replace it with a rule that identifies your project, or repeat `user trust` with --broad",
-                &format!("user show -- {}", quoted(user)),
-            )
-            .offer(Remedy::EditTrust, user)
+    broad_rules(state).take_while(move |_| is_visible).map(|(user, rule)| {
+        Fact::new(kinds::BROAD_TRUST_RULE, Topic::Cluster).also_about(user).worded(move || {
+            let label = rule.label();
+            let text = format!("the jobs of strangers may be able to sign in as {user}, by the trust rule `{label}`");
+            let step = "replace it with a rule that identifies your project, or repeat `user trust` with --broad";
+            (text, Advice::new(step, &format!("user show -- {}", quoted(user))).offer(Remedy::EditTrust, user))
+        })
     })
 }
 
 /// Returns a warning for each provider that this node cannot use.
-pub(in crate::native) fn attention(cx: &Context) -> impl Iterator<Item = AttentionItem> {
+pub(in crate::native) fn provider_findings(cx: &Context) -> impl Iterator<Item = Finding<'_>> {
     cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| {
-        let text = format!("this node cannot use OpenID Connect provider {}", provider.settings.name);
-        item(Severity::Warn, Topic::Cluster, kinds::PROVIDER_UNAVAILABLE, text).next("find the cause", "oidc check")
+        Fact::new(kinds::PROVIDER_UNAVAILABLE, Topic::Cluster).worded(move || {
+            let text = format!("this node cannot use OpenID Connect provider {}", provider.settings.name);
+            (text, Advice::new("find the cause", "oidc check"))
+        })
     })
 }

@@ -67,8 +67,8 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         let zone = Zone::named(&state.settings.zone);
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
-        items.extend(shortlist::of_each_kind(oidc::attention(cx).collect(), scope));
-        items.extend(shortlist::of_each_kind(oidc::broad_rule_attention(state, caller).collect(), scope));
+        items.extend(shown(oidc::provider_findings(cx), state, scope));
+        items.extend(shown(oidc::broad_rule_findings(state, caller), state, scope));
         backups::apply_schedule(&mut items, cx, state, Moment(cluster.time.millis()));
     }
 
