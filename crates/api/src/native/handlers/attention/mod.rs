@@ -76,7 +76,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(shown(untrusted_licenses(state), state, scope));
     items.extend(shown(unused_quota::unlisted_slaves(state), state, scope));
     items.extend(shown(limited_accounts(state), state, scope));
-    items.extend(misnamed::attention(state, scope));
+    items.extend(shown(misnamed::entry_findings(state), state, scope));
     items.extend(misnamed::host_attention(state, scope));
     items.extend(late::attention(state));
     items.extend(super::accounting::correction::attention(state));

@@ -2,10 +2,7 @@
 //!
 //! For example, a pool may list `web-1`, while the slave has a GUID as its id and `Web-1.example.com` as its label.
 //!
-//! Pools match only ids, so the slave's usage would not be counted in that pool. The functions here return attention
-//! items for `status` and the console.
-
-use std::collections::BTreeSet;
+//! Pools match only ids, so the slave's usage would not be counted in that pool.
 
 use quartermaster_core::domain::accounting::notice::{self, NoticeKey, NoticeKind};
 use quartermaster_core::domain::pool::Pool;
@@ -13,7 +10,7 @@ use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
 use quartermaster_core::projection::slave::host_name::other_pool;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option, with_name};
+use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option, with_name};
 
 use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
@@ -23,41 +20,23 @@ const MAX_IDLE_MS: u64 = 3 * 86_400_000;
 /// Maximum number of slaves that are examined, because every page of the console asks for these items.
 const MAX_EXAMINED: usize = 50_000;
 
-/// Returns an item for each of the first affected slaves, and one for the rest. An overview has only one for each pool.
-pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    if state.pools.by_slave.is_empty() {
-        return Vec::new();
-    }
-
-    // The repetitions of a pool go last, so that an overview leaves them to the summary.
-    let mut unmatched = Vec::new();
-    let mut repeated = Vec::new();
-    let mut pools = BTreeSet::new();
+/// Returns a warning for each slave that a pool lists only by its label or in another spelling.
+pub(in crate::native) fn entry_findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    let limit = if state.pools.by_slave.is_empty() { 0 } else { MAX_EXAMINED };
     let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
-    for slave in active.take(MAX_EXAMINED) {
-        let Some((pool, name)) = intended_pool(state, slave) else { continue };
-        if scope.includes(&pool.name) || scope.includes(&slave.id) {
-            let is_repeated = scope.is_overview && !pools.insert(pool.uid);
-            if is_repeated { &mut repeated } else { &mut unmatched }.push((slave, pool, name));
-        }
-    }
-    let limit = scope.per_kind.min(unmatched.len());
-    unmatched.append(&mut repeated);
+    active.take(limit).filter_map(move |slave| {
+        let (pool, name) = intended_pool(state, slave)?;
+        let warning = Fact::new(kinds::POOL_ENTRY_UNMATCHED, Topic::Pool).about(&pool.name).also_about(&slave.id);
+        Some(warning.worded(move || {
+            let entry = pool.members.named.iter().find(|entry| pattern::matches(entry, &name));
+            let entry = pattern::written(entry.map_or(name.as_str(), |entry| entry.as_str()));
+            let part = if name == slave.label.as_str() { "the label" } else { "another spelling" };
+            let text = format!("pool {} lists {entry}, which matches only {part} of slave {}", pool.name, slave.id);
 
-    shortlist::of_one_kind(&unmatched, limit, |(slave, pool, name)| {
-        let entry = pool.members.named.iter().find(|entry| pattern::matches(entry, name));
-        let matched_part = if name == slave.label.as_str() { "the label" } else { "another spelling" };
-        let text = format!(
-            "pool {} lists {}, which matches only {matched_part} of slave {}",
-            pool.name,
-            pattern::written(entry.map_or(name, |entry| entry.as_str())),
-            slave.id
-        );
-        let step = "move the slave into the pool; pools match a slave's exact id, and never its label";
-        item(Severity::Warn, Topic::Pool, kinds::POOL_ENTRY_UNMATCHED, text)
-            .next(step, &with_name("slave move", &slave.id, &option("--to", &pool.name)))
-            .about(&pool.name)
-            .offer(Remedy::MoveSlave, &slave.id)
+            let step = "move the slave into the pool; pools match a slave's exact id, and never its label";
+            let command = with_name("slave move", &slave.id, &option("--to", &pool.name));
+            (text, Advice::new(step, &command).offer(Remedy::MoveSlave, &slave.id))
+        }))
     })
 }
 
