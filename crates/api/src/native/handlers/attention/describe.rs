@@ -1,7 +1,8 @@
 //! Puts the selected findings into words.
 
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::health::Fact;
+use quartermaster_presentation::health::{Fact, kinds};
 
 use super::select::{Rest, Shortlist};
 use crate::native::schema::AttentionItem;
@@ -9,7 +10,11 @@ use crate::native::schema::AttentionItem;
 /// Returns an item for each finding that is shown, and one that summarizes the rest.
 pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) -> Vec<AttentionItem> {
     let mut items = Vec::new();
-    for finding in list.shown.into_values() {
+    for mut finding in list.shown.into_values() {
+        // An overview joins the items that have the same name, and this one would hide behind the slave's others.
+        if is_overview && list.kind == kinds::HOST_NAME_MISMATCH {
+            finding.fact.name = Name::default();
+        }
         items.push(finding.into_item());
     }
     items.extend(list.rest.map(summary));

@@ -10,10 +10,9 @@ use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
 use quartermaster_core::projection::slave::host_name::other_pool;
-use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option, with_name};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option, with_name};
 
-use crate::native::handlers::attention::{Scope, shortlist};
-use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+use crate::native::schema::{Remedy, Topic};
 
 /// Maximum time since a slave's last report. After that, it has probably been retired.
 const MAX_IDLE_MS: u64 = 3 * 86_400_000;
@@ -40,34 +39,26 @@ pub(in crate::native) fn entry_findings(state: &State) -> impl Iterator<Item = F
     })
 }
 
-/// Returns an item for each of the first hosts that a pool names but that report under another id, and one for
-/// the rest.
-pub(in crate::native) fn host_attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let mut mismatched = Vec::new();
-    for stored in notice::all(state)
-        .filter(|stored| stored.notice.kind == NoticeKind::HostName && scope.includes(&stored.notice.key.slave))
-    {
+/// Returns a warning for each host that a pool names, but that reports under another id.
+pub(in crate::native) fn host_findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    notice::all(state).filter(|stored| stored.notice.kind == NoticeKind::HostName).filter_map(move |stored| {
         let NoticeKey { slave, subject: host, .. } = &stored.notice.key;
-        let Some(pool) = other_pool(state, slave, host) else { continue };
+        let pool = &other_pool(state, slave, host)?.name;
 
         // A slave that has the host name as its label is already listed.
         if state.slaves.get(slave).is_some_and(|slave| slave.label == *host && intended_pool(state, slave).is_some()) {
-            continue;
+            return None;
         }
-        mismatched.push((slave, host, pool));
-    }
 
-    shortlist::of_one_kind(&mismatched, scope.per_kind, |(slave, host, pool)| {
-        let text = format!(
-            "pool {} matches the host {host}, but gets none of its usage: it reports as slave {slave}",
-            pool.name
-        );
-        let step = format!(
-            "set `slave` to {host} in the agent's configuration on that host, check that its user may report for that \
-             name, and restart the agent"
-        );
-        let warning = item(Severity::Warn, Topic::Slave, kinds::HOST_NAME_MISMATCH, text);
-        warning.next(&step, "").about(if scope.is_overview { "" } else { slave.as_str() })
+        Some(Fact::new(kinds::HOST_NAME_MISMATCH, Topic::Slave).about(slave).worded(move || {
+            let text =
+                format!("pool {pool} matches the host {host}, but gets none of its usage: it reports as slave {slave}");
+            let step = format!(
+                "set `slave` to {host} in the agent's configuration on that host, check that its user may report for \
+                 that name, and restart the agent"
+            );
+            (text, Advice::new(&step, ""))
+        }))
     })
 }
 
