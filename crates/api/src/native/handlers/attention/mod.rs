@@ -78,7 +78,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(shown(limited_accounts(state), state, scope));
     items.extend(shown(misnamed::entry_findings(state), state, scope));
     items.extend(shown(misnamed::host_findings(state), state, scope));
-    items.extend(late::attention(state));
+    items.extend(shown(late::findings(state), state, scope));
     items.extend(super::accounting::correction::attention(state));
     items.extend(messages::items(state, scope));
 

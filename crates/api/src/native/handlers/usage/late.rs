@@ -14,7 +14,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, result_of};
 use quartermaster_core::domain::usage::report::CountedReport;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
+use quartermaster_presentation::health::{Advice, Fact, Finding, Kind, kinds};
 use quartermaster_replica::{Consistency, Reply};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::human;
@@ -24,7 +24,7 @@ use crate::discovery::{NODES, node_urls};
 use crate::native::handlers::accounting::period::day_of;
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::schema;
-use crate::native::schema::{AttentionItem, Date, Severity, Topic, days_text};
+use crate::native::schema::{Date, Topic, days_text};
 use crate::native::views::pool::pool_name;
 use crate::native::views::usage::report_status;
 use crate::response::Response;
@@ -36,6 +36,7 @@ const LISTED_MS: u64 = 7 * 86_400_000;
 /// usage is summed over [`COMPARED_DAYS`] days, ending on the last day that has late usage.
 const NEGLIGIBLE_RATIO: u64 = 1_000;
 const COMPARED_DAYS: u32 = 31;
+pub(in crate::native) const CORRECT_BILLS: &str = "correct any bill that you have already sent for these days";
 
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::Backlog>().await?;
@@ -96,26 +97,21 @@ fn respond(call: &Call, reply: &Reply) -> Response {
     Response::ok(&schema::UsageAnswer { results, next_report_in_ms })
 }
 
-/// Returns an item for the final days that have changed lately, and one for those whose usage was refused.
-pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
-    let today = state.calendar.today;
-    let mut items = Vec::new();
-
+/// Returns a note about the final days that have changed lately, and a warning about those whose usage was refused.
+pub(in crate::native) fn findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
     let counted = significant_changes(state);
-    if let Some((days, command)) = recent_days(state, counted.iter().map(|late| (late.target.day, late.at))) {
-        let bytes = human(total_bytes(&counted));
-        let text = format!("late usage of {bytes} has changed days that were final: {days}");
-        let step = "correct any bill that you have already sent for these days";
-        items.push(item(Severity::Info, Topic::Stack, kinds::LATE_USAGE, text).next(step, &command));
-    }
+    let bytes = total_bytes(&counted);
+    let changes = counted.iter().map(|late| (late.target.day, late.at));
+    let changed = of_recent_days(state, kinds::LATE_USAGE, changes, CORRECT_BILLS, move |days| {
+        format!("late usage of {} has changed days that were final: {days}", human(bytes))
+    });
 
-    let refused = late_usage::refused(state, Day(0), today).map(|late| (late.day, late.at));
-    if let Some((days, command)) = recent_days(state, refused) {
-        let text = format!("late usage was refused, and may be missing from {days}");
-        let step = "see the statement for the slaves and the reasons, and fix the cause or adjust the usage";
-        items.push(item(Severity::Warn, Topic::Stack, kinds::LATE_USAGE_REFUSED, text).next(step, &command));
-    }
-    items
+    let refusals = late_usage::refused(state, Day(0), state.calendar.today).map(|late| (late.day, late.at));
+    let step = "see the statement for the slaves and the reasons, and fix the cause or adjust the usage";
+    let refused = of_recent_days(state, kinds::LATE_USAGE_REFUSED, refusals, step, |days| {
+        format!("late usage was refused, and may be missing from {days}")
+    });
+    changed.into_iter().chain(refused)
 }
 
 /// Returns the late usage that arrived within [`LISTED_MS`], except in pools whose bill it hardly changes. For example, a
@@ -157,4 +153,22 @@ pub(in crate::native) fn recent_days(
     let command = format!("statement --from {} --to {}", days.first()?, days.last()?);
     let dates: Vec<Date> = days.into_iter().map(Date::from).collect();
     Some((days_text(&dates), command))
+}
+
+/// Returns a finding about the days that have changed within [`LISTED_MS`], if any have. `text` receives their list.
+pub(in crate::native) fn of_recent_days(
+    state: &State,
+    kind: &'static Kind,
+    changes: impl Iterator<Item = (Day, Moment)>,
+    step: &'static str,
+    text: impl FnOnce(String) -> String + 'static,
+) -> Option<Finding<'static>> {
+    let listed = state.now.minus_ms(LISTED_MS)..=state.now;
+    let days: BTreeSet<Day> = changes.filter(|(_, at)| listed.contains(at)).map(|(day, _)| day).collect();
+    let first = *days.first()?;
+    let last = *days.last()?;
+    Some(Fact::new(kind, Topic::Stack).worded(move || {
+        let dates: Vec<Date> = days.into_iter().map(Date::from).collect();
+        (text(days_text(&dates)), Advice::new(step, &format!("statement --from {first} --to {last}")))
+    }))
 }
