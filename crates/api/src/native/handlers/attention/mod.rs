@@ -29,7 +29,7 @@ use self::describe::describe;
 pub(in crate::native) use self::scope::Scope;
 use self::select::select;
 use super::account::{oidc, token_attention};
-use super::accounting::missing_data;
+use super::accounting::{correction, missing_data};
 use super::gate::agent;
 use super::pool::misnamed;
 use super::source::attention;
@@ -79,7 +79,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(shown(misnamed::entry_findings(state), state, scope));
     items.extend(shown(misnamed::host_findings(state), state, scope));
     items.extend(shown(late::findings(state), state, scope));
-    items.extend(super::accounting::correction::attention(state));
+    items.extend(shown(correction::finding(state), state, scope));
     items.extend(messages::items(state, scope));
 
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.

@@ -143,18 +143,6 @@ fn total_bytes(changes: &[&CountedUsage]) -> u64 {
     changes.iter().map(|late| late.bytes.unsigned_abs()).fold(0, u64::saturating_add)
 }
 
-/// Lists the days that have changed within [`LISTED_MS`], and returns the command that shows their statement.
-pub(in crate::native) fn recent_days(
-    state: &State,
-    changes: impl Iterator<Item = (Day, Moment)>,
-) -> Option<(String, String)> {
-    let listed = state.now.minus_ms(LISTED_MS)..=state.now;
-    let days: BTreeSet<Day> = changes.filter(|(_, at)| listed.contains(at)).map(|(day, _)| day).collect();
-    let command = format!("statement --from {} --to {}", days.first()?, days.last()?);
-    let dates: Vec<Date> = days.into_iter().map(Date::from).collect();
-    Some((days_text(&dates), command))
-}
-
 /// Returns a finding about the days that have changed within [`LISTED_MS`], if any have. `text` receives their list.
 pub(in crate::native) fn of_recent_days(
     state: &State,

@@ -10,14 +10,14 @@ use quartermaster_core::domain::accounting::correction::{self, CorrectUsage};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::usage::Dimension;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
+use quartermaster_presentation::health::{Finding, kinds};
 use quartermaster_types::quantity::volume;
 use selection::{Selection, pool_text};
 
 use super::adjustment::{check_index, required_reason};
-use crate::native::handlers::usage::late::recent_days;
+use crate::native::handlers::usage::late::{CORRECT_BILLS, of_recent_days};
 use crate::native::handlers::{Call, Result, bad_body};
-use crate::native::schema::{AttentionItem, NewCorrection, Severity, Topic};
+use crate::native::schema::NewCorrection;
 use crate::response::Response;
 
 pub(in crate::native) async fn put(call: &mut Call) -> Result {
@@ -83,10 +83,9 @@ fn check_totals(call: &Call, command: &CorrectUsage) -> Result<()> {
     )))
 }
 
-/// Returns an item for the final days that corrections have changed lately.
-pub(in crate::native) fn attention(state: &State) -> Option<AttentionItem> {
-    let (days, command) = recent_days(state, correction::revised_days(state))?;
-    let text = format!("corrections of slaves have changed days that were final: {days}");
-    let step = "correct any bill that you have already sent for these days";
-    Some(item(Severity::Info, Topic::Stack, kinds::USAGE_CORRECTED, text).next(step, &command))
+/// Returns a note about the final days that corrections have changed lately.
+pub(in crate::native) fn finding(state: &State) -> Option<Finding<'_>> {
+    of_recent_days(state, kinds::USAGE_CORRECTED, correction::revised_days(state), CORRECT_BILLS, |days| {
+        format!("corrections of slaves have changed days that were final: {days}")
+    })
 }
