@@ -85,7 +85,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         outlook::add(&mut items, state, usage, scope);
-        items.extend(silence::stopped_metering(state, scope));
+        items.extend(shown(silence::stopped_metering(state), state, scope));
         items.extend(silence::silent_slaves(state, scope));
         items.extend(missing_data::attention(state, scope));
         items.extend(agent::attention(state, scope));

@@ -1,15 +1,15 @@
-//! Attention items for slaves that have stopped reporting: all of the site, all of one pool, or single ones.
+//! Findings about slaves that have stopped reporting: all of the site, all of one pool, or single ones.
 
 use quartermaster_core::domain::pool::Pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data;
 use quartermaster_core::projection::status::silence;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::quantity::counted;
 
-use super::{Scope, shortlist};
+use super::Scope;
 use crate::native::schema::{AttentionItem, Severity, Topic};
 
 /// How long a silent slave stays listed. After that it has probably been retired.
@@ -22,25 +22,25 @@ const IF_RESTING: &str = "if they rest on weekends, run `settings set --silent-a
 
 /// Returns a warning if metering has stopped altogether, and the pools in which it has. A site that only rests for a
 /// weekend lists no pool, and a dead pool stays listed through that weekend.
-pub(super) fn stopped_metering(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+pub(super) fn stopped_metering(state: &State) -> impl Iterator<Item = Finding<'_>> {
     let step = "check the slaves' network and credentials; if all of them are retired, remove them with `slave forget`";
-    let age = |since: Moment| duration::rough(state.now.seconds() - since.seconds());
+    let age = move |since: Moment| duration::rough(state.now.seconds() - since.seconds());
     let site = silence::of_site(state).map(|since| {
-        let text = format!("no slave has reported usage for {}", age(since));
-        let may_be_weekend = state.now <= since.plus_ms(WEEKEND_MS);
-        let step = if may_be_weekend { format!("{step}; {IF_RESTING}") } else { step.to_owned() };
-        item(Severity::Warn, Topic::Slave, kinds::ALL_SLAVES_SILENT, text).next(&step, "slave list")
+        Fact::new(kinds::ALL_SLAVES_SILENT, Topic::Slave).worded(move || {
+            let may_be_weekend = state.now <= since.plus_ms(WEEKEND_MS);
+            let step = if may_be_weekend { format!("{step}; {IF_RESTING}") } else { step.to_owned() };
+            (format!("no slave has reported usage for {}", age(since)), Advice::new(&step, "slave list"))
+        })
     });
 
-    let mut pools = silence::of_pools(state);
-    pools.retain(|(pool, _)| scope.includes(&pool.name));
-    let pools = shortlist::of_one_kind(&pools, scope.per_kind, |&(Pool { name, .. }, since)| {
-        let severity = if since.plus_ms(WARNED_MS) < state.now { Severity::Info } else { Severity::Warn };
-        let text = format!("no slave of pool {name} has reported usage for {}", age(since));
-        let command = format!("slave list {}", option("--pool", name));
-        item(severity, Topic::Pool, kinds::ALL_SLAVES_SILENT, text).next(step, &command).about(name)
+    let pools = silence::of_pools(state).into_iter().map(move |(Pool { name, .. }, since)| {
+        let is_old = since.plus_ms(WARNED_MS) < state.now;
+        Fact::new(kinds::ALL_SLAVES_SILENT, Topic::Pool).about(name).note_if(is_old).worded(move || {
+            let text = format!("no slave of pool {name} has reported usage for {}", age(since));
+            (text, Advice::new(step, &format!("slave list {}", option("--pool", name))))
+        })
     });
-    site.into_iter().chain(pools).collect()
+    site.into_iter().chain(pools)
 }
 
 /// Returns a note that names the slaves which have fallen silent recently.
