@@ -5,10 +5,18 @@ use quartermaster_core::domain::state::State;
 use quartermaster_presentation::health::{Fact, kinds};
 
 use super::select::{Rest, Shortlist};
+use super::silence;
 use crate::native::schema::AttentionItem;
 
 /// Returns an item for each finding that is shown, and one that summarizes the rest.
 pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) -> Vec<AttentionItem> {
+    // Slaves tend to fall silent together, so they share an item. An overview would not show that as a summary.
+    let count = list.shown.len() + list.rest.as_ref().map_or(0, |rest| rest.count);
+    if list.kind == kinds::SLAVE_SILENT && count > 1 {
+        let note = silence::joint_note(state, list.shown.values().map(|finding| finding.fact.name.as_str()), count);
+        return vec![AttentionItem { summarizes: (!is_overview).then_some(count as u64), ..note }];
+    }
+
     let mut items = Vec::new();
     for mut finding in list.shown.into_values() {
         // An overview joins the items that have the same name, and this one would hide behind the slave's others.

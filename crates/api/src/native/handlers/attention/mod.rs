@@ -86,7 +86,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     if has_leader {
         outlook::add(&mut items, state, usage, scope);
         items.extend(shown(silence::stopped_metering(state), state, scope));
-        items.extend(silence::silent_slaves(state, scope));
+        items.extend(shown(silence::silent_slaves(state), state, scope));
         items.extend(missing_data::attention(state, scope));
         items.extend(agent::attention(state, scope));
     }

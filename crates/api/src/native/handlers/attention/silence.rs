@@ -5,12 +5,11 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data;
 use quartermaster_core::projection::status::silence;
-use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::quantity::counted;
 
-use super::Scope;
-use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::native::schema::{AttentionItem, Topic};
 
 /// How long a silent slave stays listed. After that it has probably been retired.
 const LISTED_MS: u64 = 3 * DAY_MS;
@@ -43,21 +42,23 @@ pub(super) fn stopped_metering(state: &State) -> impl Iterator<Item = Finding<'_
     site.into_iter().chain(pools)
 }
 
-/// Returns a note that names the slaves which have fallen silent recently.
-pub(super) fn silent_slaves(state: &State, scope: &Scope<'_>) -> Option<AttentionItem> {
-    let mut silent = missing_data::silent_slaves(state);
-    silent.retain(|slave| slave.last_report.plus_ms(LISTED_MS) > state.now && scope.includes(&slave.id));
+/// Returns a note for each slave that has fallen silent recently, the newest first.
+pub(super) fn silent_slaves(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    let silent = missing_data::silent_slaves(state).into_iter();
+    silent.filter(|slave| slave.last_report.plus_ms(LISTED_MS) > state.now).map(|slave| {
+        let note = Fact::new(kinds::SLAVE_SILENT, Topic::Slave).about(&slave.id);
+        note.worded(move || (format!("slave {} has stopped reporting", slave.label), check_agents()))
+    })
+}
 
-    let (text, name) = match silent[..] {
-        [] => return None,
-        [only] => (format!("slave {} has stopped reporting", only.label), &*only.id),
-        _ => {
-            let newest: Vec<&str> = silent.iter().take(scope.per_kind).map(|slave| slave.label.as_str()).collect();
-            let slaves = counted(silent.len() as u64, "slave");
-            (format!("{slaves} have stopped reporting, most recently {}", newest.join(", ")), "")
-        }
-    };
-    let step = "check the agents; unreported usage is not counted";
-    let note = item(Severity::Info, Topic::Slave, kinds::SLAVE_SILENT, text).next(step, "slave list --state silent");
-    Some(if name.is_empty() && !scope.is_overview { note.summarizes(silent.len()) } else { note.about(name) })
+/// Returns the one note about several silent slaves, which names the newest of them.
+pub(super) fn joint_note<'a>(state: &State, newest: impl Iterator<Item = &'a str>, count: usize) -> AttentionItem {
+    let labels: Vec<&str> = newest.filter_map(|id| state.slaves.get(id)).map(|slave| slave.label.as_str()).collect();
+    let slaves = counted(count as u64, "slave");
+    let text = format!("{slaves} have stopped reporting, most recently {}", labels.join(", "));
+    Fact::new(kinds::SLAVE_SILENT, Topic::Slave).into_item(text, check_agents())
+}
+
+fn check_agents() -> Advice {
+    Advice::new("check the agents; unreported usage is not counted", "slave list --state silent")
 }
