@@ -7,11 +7,10 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, with_name};
 
 use super::sheet::{Cell, text};
-use crate::native::handlers::attention::{Scope, shortlist};
-use crate::native::schema::{AttentionItem, COUNTER_SUBJECT_PREFIX, MissingData, MissingReason, Severity, Topic};
+use crate::native::schema::{COUNTER_SUBJECT_PREFIX, MissingData, MissingReason, Topic};
 use crate::native::views::pool::pool_name;
 
 /// Maximum number of entries in a response.
@@ -60,23 +59,23 @@ pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Ce
     text("missing_data", &listed)
 }
 
-/// Returns an item for each of the worst slaves, and one for the rest.
-pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+/// Returns a finding for the worst shortfall of each slave.
+pub(in crate::native) fn findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
     let mut slaves = BTreeSet::new();
-    let mut ranked = missing_data::recent(state);
-    ranked.retain(|shortfall| scope.includes(shortfall.slave) && slaves.insert(shortfall.slave));
-
-    let period = missing_data::recent_period(state);
-    let statement = format!("statement --from {} --to {}", period.from, period.to);
-    let mut items = shortlist::of_one_kind(&ranked, scope.per_kind, |shortfall| advice(state, shortfall, &statement));
-    // The table cannot have the summary's command, which contains the period.
-    if let Some(summary) = items.pop_if(|item| item.summarizes.is_some()) {
-        items.push(summary.next("see all of them", &statement));
-    }
-    items
+    let worst = missing_data::recent(state).into_iter().filter(move |shortfall| slaves.insert(shortfall.slave));
+    worst.map(move |shortfall| {
+        let fact = Fact::new(kinds::MISSING_DATA, Topic::Slave).about(shortfall.slave).note_if(!shortfall.is_loss());
+        fact.worded(move || words(state, &shortfall))
+    })
 }
 
-fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> AttentionItem {
+/// Returns the command that lists all recent shortfalls.
+pub(in crate::native) fn recent_statement(state: &State) -> String {
+    let period = missing_data::recent_period(state);
+    format!("statement --from {} --to {}", period.from, period.to)
+}
+
+fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
     let entry = entry(state, shortfall);
     let verb = if shortfall.is_loss() { "lacks" } else { "may lack" };
     let cause = match entry.reason {
@@ -86,35 +85,28 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
     };
     let text = format!("slave {} {verb} data for {}: {}", entry.slave, entry.days(), one_line(&cause));
 
-    let severity = if shortfall.is_loss() { Severity::Warn } else { Severity::Info };
-    let item = item(severity, Topic::Slave, kinds::MISSING_DATA, text);
-    let item = match entry.reason {
-        MissingReason::Silent if !state.slaves.get(shortfall.slave).is_some_and(|slave| is_silent(state, slave)) => {
-            item.next("start its agent, or forget the agent if its host is gone", "agent list")
+    let is_counter = entry.path.as_ref().is_some_and(|path| path.starts_with(COUNTER_SUBJECT_PREFIX));
+    let step = match entry.reason {
+        MissingReason::Silent if state.slaves.get(shortfall.slave).is_some_and(|slave| is_silent(state, slave)) => {
+            let command = with_name("slave forget", &entry.slave, "");
+            return (text, Advice::new("start its agent, or forget the slave if it is retired", &command));
         }
-        MissingReason::Silent => item.next(
-            "start its agent, or forget the slave if it is retired",
-            &with_name("slave forget", &entry.slave, ""),
-        ),
-        MissingReason::Unreadable
-            if entry.path.as_ref().is_some_and(|path| path.starts_with(COUNTER_SUBJECT_PREFIX)) =>
-        {
-            item.next(
-                "repair the counter or its settings; unless it continues from its old values, this becomes a gap",
-                statement,
-            )
+        MissingReason::Silent => {
+            return (text, Advice::new("start its agent, or forget the agent if its host is gone", "agent list"));
         }
-        MissingReason::Unreadable if !shortfall.is_loss() => item.next(
-            "if the host has logs, correct its agent's paths; settle any days that stay listed with `usage adjust`",
-            statement,
-        ),
+        MissingReason::Unreadable if is_counter => {
+            "repair the counter or its settings; unless it continues from its old values, this becomes a gap"
+        }
+        MissingReason::Unreadable if !shortfall.is_loss() => {
+            "if the host has logs, correct its agent's paths; settle any days that stay listed with `usage adjust`"
+        }
+        MissingReason::Unreadable => "let the agent read it; its usage is then billed",
         MissingReason::Gap if !shortfall.is_loss() => {
-            item.next("if logs were shipped in that time, add an estimate with `usage adjust`", statement)
+            "if logs were shipped in that time, add an estimate with `usage adjust`"
         }
-        MissingReason::Unreadable => item.next("let the agent read it; its usage is then billed", statement),
         MissingReason::Gap | MissingReason::Other => {
-            item.next("settle each of these days with `usage adjust`, which can add an estimate", statement)
+            "settle each of these days with `usage adjust`, which can add an estimate"
         }
     };
-    item.about(&entry.slave)
+    (text, Advice::new(step, &recent_statement(state)))
 }

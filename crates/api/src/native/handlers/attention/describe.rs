@@ -2,10 +2,11 @@
 
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::health::{Fact, kinds};
+use quartermaster_presentation::health::{Advice, Fact, kinds};
 
 use super::select::{Rest, Shortlist};
 use super::silence;
+use crate::native::handlers::accounting::missing_data;
 use crate::native::schema::AttentionItem;
 
 /// Returns an item for each finding that is shown, and one that summarizes the rest.
@@ -25,14 +26,19 @@ pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) ->
         }
         items.push(finding.into_item());
     }
-    items.extend(list.rest.map(summary));
+    items.extend(list.rest.map(|rest| summary(rest, state)));
     items
 }
 
 /// Returns the item that stands for the unlisted findings. It is as urgent as the worst of them.
-fn summary(rest: Rest) -> AttentionItem {
+fn summary(rest: Rest, state: &State) -> AttentionItem {
     let Rest { count, worst: Fact { kind, topic, severity, due_at, .. }, .. } = rest;
-    let (text, advice) = kind.summarize(count);
+    let (text, mut advice) = kind.summarize(count);
+    if kind == kinds::MISSING_DATA {
+        // The table of kinds cannot have this command, which contains the period.
+        advice = Advice::new("see all of them", &missing_data::recent_statement(state));
+    }
+
     let fact = Fact { severity, due_at, ..Fact::new(kind, topic) };
     AttentionItem { summarizes: Some(count as u64), ..fact.into_item(text, advice) }
 }

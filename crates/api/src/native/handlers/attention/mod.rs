@@ -87,7 +87,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         outlook::add(&mut items, state, usage, scope);
         items.extend(shown(silence::stopped_metering(state), state, scope));
         items.extend(shown(silence::silent_slaves(state), state, scope));
-        items.extend(missing_data::attention(state, scope));
+        items.extend(shown(missing_data::findings(state), state, scope));
         items.extend(agent::attention(state, scope));
     }
 
