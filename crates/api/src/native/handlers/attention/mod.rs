@@ -88,7 +88,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         items.extend(shown(silence::stopped_metering(state), state, scope));
         items.extend(shown(silence::silent_slaves(state), state, scope));
         items.extend(shown(missing_data::findings(state), state, scope));
-        items.extend(agent::attention(state, scope));
+        items.extend(shown(agent::findings(state), state, scope));
     }
 
     items.extend(attention::items(state, has_leader, scope));

@@ -11,13 +11,12 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data::troubled_agents;
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds};
 
-use crate::native::handlers::attention::{Scope, shortlist};
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
-use crate::native::schema::{AttentionItem, Severity, Topic};
+use crate::native::schema::Topic;
 
 pub(in crate::native) async fn check_in(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::AgentCheckIn>().await?;
@@ -94,17 +93,14 @@ fn agent(state: &State, key: &AgentKey, agent: &Agent) -> schema::Agent {
     }
 }
 
-/// Returns an item for each of the worst problems, and one for the rest.
-pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let agents = troubled_agents(state).into_iter().filter(|(key, _)| scope.includes(&key.host));
-    let problems = agents.flat_map(|(key, agent)| {
-        agent.current_problems(state).into_iter().map(move |(_, problem)| (&key.host, problem))
-    });
-
-    shortlist::of_one_kind(&Vec::from_iter(problems), scope.per_kind, |(host, problem)| {
-        let text = format!("the agent on {host} has a problem: {}", one_line(problem));
-        item(Severity::Warn, Topic::Agent, kinds::AGENT_PROBLEM, text)
-            .next("check the agent on that host, or forget it if the host is gone", "agent list")
-            .about(host)
+/// Returns a warning for each problem of an agent, the worst first.
+pub(in crate::native) fn findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    troubled_agents(state).into_iter().flat_map(move |(AgentKey { host, .. }, agent)| {
+        agent.current_problems(state).into_iter().map(move |(_, problem)| {
+            Fact::new(kinds::AGENT_PROBLEM, Topic::Agent).about(host).worded(move || {
+                let text = format!("the agent on {host} has a problem: {}", one_line(problem));
+                (text, Advice::new("check the agent on that host, or forget it if the host is gone", "agent list"))
+            })
+        })
     })
 }
