@@ -32,9 +32,8 @@ use super::account::{oidc, token_attention};
 use super::accounting::{correction, missing_data};
 use super::gate::agent;
 use super::pool::misnamed;
-use super::source::attention;
 use super::usage::late;
-use super::{Call, Result, cluster};
+use super::{Call, Result, cluster, source};
 use crate::Context;
 use crate::auth::Caller;
 use crate::native::as_of;
@@ -91,7 +90,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         items.extend(shown(agent::findings(state), state, scope));
     }
 
-    items.extend(attention::items(state, has_leader, scope));
+    items.extend(shown(source::attention::findings(state, has_leader), state, scope));
     items.extend(token_attention::items(state, caller, scope));
     items.extend(shown(license_notices(state), state, scope));
 

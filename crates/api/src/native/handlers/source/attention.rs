@@ -1,43 +1,27 @@
-//! Attention items about sources: expiring licenses, verdicts, meters near their limit, and failed readings.
+//! Findings about sources: expiring licenses, verdicts, meters near their limit, and failed readings.
 
 use quartermaster_core::domain::source::verdict::Warnings;
-use quartermaster_core::domain::source::{Meter, Source, SourceLicense};
+use quartermaster_core::domain::source::{Meter, Source};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::source::sharing::{SharedUsage, Sharing, all_expiries};
+use quartermaster_core::projection::source::sharing::{Expiry, SharedUsage, Sharing, all_expiries};
 use quartermaster_core::projection::source::{
     NEARLY_FULL, current, expiries, fell_from, is_due, is_silent, is_unlicensed, one_line,
 };
-use quartermaster_presentation::health::{ItemBuilder as _, Kind, item, kinds, with_name};
+use quartermaster_presentation::health::{Advice, Fact, Finding, Kind, kinds, with_name};
 use quartermaster_types::duration::rough;
 
-use crate::native::handlers::attention::{Scope, shortlist};
-use crate::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, usage_text};
+use crate::native::schema::{SourceProblem, Topic, amount_text, usage_text};
 use crate::native::views;
 
 /// How long a source must be unreadable before it is listed, so that a single failure is ignored.
 const UNREAD_MS: u64 = 3 * 60_000;
 
-/// Returns the worst items of each kind, plus one that summarizes the rest. Without a leader no readings arrive, so
-/// unread sources are not listed then.
-pub(in crate::native) fn items(state: &State, has_leader: bool, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    let mut all = all_items(state, has_leader);
-    all.sort_by_key(|ranked| ranked.rank);
-    shortlist::of_each_kind(all.into_iter().map(|ranked| ranked.item).collect(), scope)
-}
-
-/// An item with its position among the items of its kind.
-struct RankedItem {
-    /// A smaller rank is more urgent.
-    rank: u64,
-    item: AttentionItem,
-}
-
-fn all_items(state: &State, has_leader: bool) -> Vec<RankedItem> {
+/// Returns the findings by kind. Without a leader no readings arrive, so unread sources are not listed then.
+pub(in crate::native) fn findings(state: &State, has_leader: bool) -> Vec<Finding<'_>> {
     let sharing = Sharing::new(state);
     let due = all_expiries(state).into_iter().filter(|expiry| !expiry.is_repeat && is_due(expiry.license, state.now));
-    let mut all: Vec<RankedItem> =
-        due.map(|expiry| of_license(expiry.source, &expiry.label, expiry.license, state.now)).collect();
+    let mut all: Vec<Finding<'_>> = due.map(|expiry| of_license(expiry, state.now)).collect();
     all.extend(sharing.licenses.iter().filter_map(of_shared));
 
     for (name, source) in &state.sources {
@@ -45,159 +29,153 @@ fn all_items(state: &State, has_leader: bool) -> Vec<RankedItem> {
         let meters = sharing.meters(state, name, source).into_iter().filter(|(_, is_covered)| !is_covered);
         all.extend(meters.filter_map(|(meter, _)| of_meter(name, source, meter, state.now)));
         all.extend(of_verdict(name, source, state.now));
-        all.extend(fallen(name, source, state.now).map(|item| RankedItem { rank: 0, item }));
+        all.extend(fallen(name, source, state.now));
         if has_leader {
             all.extend(unread(name, source, state.now));
         }
     }
+    all.sort_by_key(|finding| finding.fact.kind.name);
     all
 }
 
-fn source_item(name: &str, severity: Severity, kind: &Kind, text: &str, step: &str) -> AttentionItem {
-    let command = with_name("source show", name, "");
-    item(severity, Topic::Source, kind, format!("source {name}: {}", one_line(text))).next(step, &command).about(name)
+fn fact(kind: &'static Kind, name: &str) -> Fact {
+    Fact::new(kind, Topic::Source).about(name)
+}
+
+/// Words a finding with the source's name before its text, and with the command that shows the source.
+fn worded<'a>(fact: Fact, step: &'static str, text: impl FnOnce() -> String + 'a) -> Finding<'a> {
+    let name = fact.name.clone();
+    fact.worded(move || {
+        (format!("source {name}: {}", one_line(&text())), Advice::new(step, &with_name("source show", &name, "")))
+    })
 }
 
 fn span(from: Moment, to: Moment) -> String {
     rough(from.seconds().abs_diff(to.seconds()))
 }
 
-fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> RankedItem {
-    let span = span(now, license.expires);
-    let (severity, kind, text) = if license.expires <= now {
-        (
-            Severity::Error,
-            kinds::SOURCE_LICENSE_EXPIRED,
-            format!("license {label} expired {span} ago ({})", license.expires),
-        )
-    } else {
-        (
-            Severity::Warn,
-            kinds::SOURCE_LICENSE_EXPIRING,
-            format!("license {label} expires in {span} ({})", license.expires),
-        )
-    };
-    let item = source_item(name, severity, kind, &text, "install a renewal on that server");
-    let item = if license.expires > now { item.due(license.expires.into()) } else { item };
-    RankedItem { rank: license.expires.0, item }
+fn of_license(Expiry { source, license, label, .. }: Expiry<'_>, now: Moment) -> Finding<'_> {
+    let step = "install a renewal on that server";
+    let expires = license.expires;
+    let earliest_first = u64::MAX - expires.0;
+    if expires <= now {
+        let error = fact(kinds::SOURCE_LICENSE_EXPIRED, source).ranked(earliest_first);
+        return worded(error, step, move || format!("license {label} expired {} ago ({expires})", span(now, expires)));
+    }
+
+    let warning = fact(kinds::SOURCE_LICENSE_EXPIRING, source).ranked(earliest_first).due(expires);
+    worded(warning, step, move || format!("license {label} expires in {} ({expires})", span(now, expires)))
 }
 
-/// Returns the items for what the server says about itself. A missing license or a violation hides lesser problems.
-fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<RankedItem> {
+/// Returns what the server says about itself. A missing license or a violation hides lesser problems.
+fn of_verdict<'a>(name: &str, source: &'a Source, now: Moment) -> Vec<Finding<'a>> {
     let verdict = &source.verdict;
     if is_unlicensed(source, now) {
         // An expired license has its own item.
         if expiries(source, now).any(|license| license.expires <= now) {
             return Vec::new();
         }
-        let text = "the server has no valid license";
-        let item =
-            source_item(name, Severity::Error, kinds::SOURCE_UNLICENSED, text, "install a license on that server");
-        return vec![RankedItem { rank: 0, item }];
+        let step = "install a license on that server";
+        return vec![worded(fact(kinds::SOURCE_UNLICENSED, name), step, || "the server has no valid license".into())];
     }
 
     if verdict.violation {
-        let cause = verdict.warnings.iter().find(|one| one.limit.is_some_and(|limit| one.count >= limit));
-        let cause = cause.map(|warnings| format!(": {}", warnings_text(warnings))).unwrap_or_default();
-        let text = format!("the server is in violation of its license{cause}");
-        let item =
-            source_item(name, Severity::Error, kinds::SOURCE_VIOLATION, &text, "ask the vendor to reset the warnings");
-        return vec![RankedItem { rank: 0, item }];
+        return vec![worded(fact(kinds::SOURCE_VIOLATION, name), "ask the vendor to reset the warnings", move || {
+            let cause = verdict.warnings.iter().find(|one| one.limit.is_some_and(|limit| one.count >= limit));
+            let cause = cause.map(|warnings| format!(": {}", warnings_text(warnings))).unwrap_or_default();
+            format!("the server is in violation of its license{cause}")
+        })];
     }
 
     let warned = verdict.warnings.iter().filter(|warnings| warnings.count > 0);
-    let mut items: Vec<RankedItem> = warned.map(|warnings| of_warnings(name, warnings)).collect();
+    let mut findings: Vec<Finding<'a>> = warned.map(|warnings| of_warnings(name, warnings)).collect();
     if let Some(message) = verdict.messages.iter().find(|message| message.needs_attention) {
-        let item = source_item(name, Severity::Warn, kinds::SOURCE_MESSAGE, &message.text, "see the source's messages");
-        items.push(RankedItem { rank: 0, item });
+        let step = "see the source's messages";
+        findings.push(worded(fact(kinds::SOURCE_MESSAGE, name), step, move || message.text.to_string()));
     }
-    items
+    findings
 }
 
-fn of_warnings(name: &str, warnings: &Warnings) -> RankedItem {
-    let step = "keep usage on that server within its quota";
+fn of_warnings<'a>(name: &str, warnings: &'a Warnings) -> Finding<'a> {
     // Warnings without a known limit rank last.
     let remaining = warnings.limit.map_or(u64::MAX, |limit| limit.saturating_sub(warnings.count));
-    let item = if remaining <= 1 {
-        let text = format!("{}; one more will cause a violation", warnings_text(warnings));
-        source_item(name, Severity::Warn, kinds::SOURCE_LAST_WARNING, &text, step)
-    } else {
-        source_item(name, Severity::Info, kinds::SOURCE_WARNINGS, &warnings_text(warnings), step)
+    let (kind, outlook) = match remaining {
+        0 | 1 => (kinds::SOURCE_LAST_WARNING, "; one more will cause a violation"),
+        _ => (kinds::SOURCE_WARNINGS, ""),
     };
-    RankedItem { rank: remaining, item }
+    let step = "keep usage on that server within its quota";
+    worded(fact(kind, name).ranked(u64::MAX - remaining), step, move || warnings_text(warnings) + outlook)
 }
 
 fn warnings_text(warnings: &Warnings) -> String {
     format!("{} has {}", warnings.meter, views::source::warnings(warnings))
 }
 
-/// A quantity that is compared with a limit.
-struct Usage<'a> {
-    label: &'a str,
-    unit: &'a str,
-    used: u64,
-    limit: u64,
-    daily: bool,
-    estimated: bool,
-}
-
-fn of_meter(name: &str, source: &Source, meter: &Meter, now: Moment) -> Option<RankedItem> {
+fn of_meter<'a>(name: &str, source: &'a Source, meter: &'a Meter, now: Moment) -> Option<Finding<'a>> {
     let (used, limit) = current(source, meter, now).zip(meter.limit)?;
-    let estimated = source.verdict.estimated.contains(&meter.name);
-    let usage = Usage { label: &meter.name, unit: &meter.unit, used, limit, daily: meter.daily, estimated };
-    of_usage(name, &usage, "reduce usage on that server, or raise the limit")
+    let step = "reduce usage on that server, or raise the limit";
+    Some(worded(usage_fact(name, used, limit, meter.daily)?, step, move || {
+        let estimated = source.verdict.estimated.contains(&meter.name);
+        format!("{} is at {}", meter.name, amounts(used, limit, &meter.unit, estimated))
+    }))
 }
 
-fn of_shared(shared: &SharedUsage<'_>) -> Option<RankedItem> {
+fn of_shared<'a>(shared: &SharedUsage<'a>) -> Option<Finding<'a>> {
     let SharedUsage { license, ref sources, used, limit, estimated } = *shared;
-    let label = format!("license {}, which {} sources share,", license.label, sources.len());
-    let usage = Usage { label: &label, unit: &license.unit, used, limit, daily: false, estimated };
-    let mut ranked = of_usage(sources.first()?, &usage, "reduce usage on those servers, or raise the limit")?;
-    ranked.item.command = Some("quartermaster source licenses".to_owned());
-    Some(ranked)
+    let name = *sources.first()?;
+    let count = sources.len();
+    let is_daily = false;
+    Some(usage_fact(name, used, limit, is_daily)?.worded(move || {
+        let amounts = amounts(used, limit, &license.unit, estimated);
+        let text = one_line(&format!("license {}, which {count} sources share, is at {amounts}", license.label));
+        let step = "reduce usage on those servers, or raise the limit";
+        (format!("source {name}: {text}"), Advice::new(step, "source licenses"))
+    }))
 }
 
-fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<RankedItem> {
-    let percent = u128::from(usage.used) * 100 / u128::from(usage.limit.max(1));
-    let (severity, kind) = match percent {
-        _ if usage.used > usage.limit => (Severity::Warn, kinds::SOURCE_OVER_LIMIT),
+/// Compares a quantity with its limit, and returns a fact unless there is enough room.
+fn usage_fact(name: &str, used: u64, limit: u64, is_daily: bool) -> Option<Fact> {
+    let percent = u128::from(used) * 100 / u128::from(limit.max(1));
+    let kind = match percent {
+        _ if used > limit => kinds::SOURCE_OVER_LIMIT,
         // A daily counter keeps growing, so it is about to run out. Other meters, such as a number of nodes, can stay
         // at their limit without harm.
-        NEARLY_FULL.. if usage.daily => (Severity::Warn, kinds::SOURCE_RUNS_OUT),
-        NEARLY_FULL.. => (Severity::Info, kinds::SOURCE_NEAR_LIMIT),
+        NEARLY_FULL.. if is_daily => kinds::SOURCE_RUNS_OUT,
+        NEARLY_FULL.. => kinds::SOURCE_NEAR_LIMIT,
         _ => return None,
     };
+    Some(fact(kind, name).ranked(percent))
+}
 
-    let amounts = usage_text(usage.used, usage.limit, usage.unit);
-    let text = format!("{} is at {amounts}{}", usage.label, if usage.estimated { " (estimate)" } else { "" });
-    // Invert the percentage, so that the fullest meter gets the smallest rank and comes first.
-    let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
-    Some(RankedItem { rank, item: source_item(name, severity, kind, &text, step) })
+fn amounts(used: u64, limit: u64, unit: &str, estimated: bool) -> String {
+    usage_text(used, limit, unit) + if estimated { " (estimate)" } else { "" }
 }
 
 /// Reports the first daily counter that went down within its day.
-fn fallen(name: &str, source: &Source, now: Moment) -> Option<AttentionItem> {
+fn fallen<'a>(name: &str, source: &'a Source, now: Moment) -> Option<Finding<'a>> {
     let mut meters = source.description.meters.iter();
     let (meter, peak) = meters.find_map(|meter| Some((meter, fell_from(source, meter, now)?)))?;
-    let text = format!("{} fell from {} before the end of its day", meter.name, amount_text(peak, &meter.unit));
     let step = "check the source's `zone` in the agent's settings";
-    Some(source_item(name, Severity::Info, kinds::SOURCE_COUNTER_FELL, &text, step))
+    Some(worded(fact(kinds::SOURCE_COUNTER_FELL, name), step, move || {
+        format!("{} fell from {} before the end of its day", meter.name, amount_text(peak, &meter.unit))
+    }))
 }
 
-fn unread(name: &str, source: &Source, now: Moment) -> Option<RankedItem> {
-    let item = if is_silent(source, now) {
-        let text = format!("no agent has sent a reading for {}", span(source.tried, now));
-        source_item(name, Severity::Warn, kinds::SOURCE_SILENT, &text, "start its agent, or remove the source")
-    } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
-        let text = match SourceProblem::from(source.problem.as_str()) {
-            SourceProblem::NotManager => "the server is a license peer, not the license manager".to_owned(),
-            SourceProblem::Violation => "the server is in violation of its license".to_owned(),
-            SourceProblem::Unlicensed => "the server has no valid license".to_owned(),
-            _ => format!("the agent cannot read it ({})", source.problem.replace('_', " ")),
-        };
-        source_item(name, Severity::Warn, kinds::SOURCE_FAILING, &text, "run `source check` on the agent's machine")
-    } else {
+fn unread<'a>(name: &str, source: &'a Source, now: Moment) -> Option<Finding<'a>> {
+    let warning = |kind| fact(kind, name).ranked(u64::MAX - source.read.map_or(0, |read| read.0));
+    if is_silent(source, now) {
+        let text = move || format!("no agent has sent a reading for {}", span(source.tried, now));
+        return Some(worded(warning(kinds::SOURCE_SILENT), "start its agent, or remove the source", text));
+    }
+    if source.problem.is_empty() || source.read.is_some_and(|read| read.plus_ms(UNREAD_MS) >= now) {
         return None;
+    }
+
+    let text = move || match SourceProblem::from(source.problem.as_str()) {
+        SourceProblem::NotManager => "the server is a license peer, not the license manager".to_owned(),
+        SourceProblem::Violation => "the server is in violation of its license".to_owned(),
+        SourceProblem::Unlicensed => "the server has no valid license".to_owned(),
+        _ => format!("the agent cannot read it ({})", source.problem.replace('_', " ")),
     };
-    Some(RankedItem { rank: source.read.map_or(0, |read| read.0), item })
+    Some(worded(warning(kinds::SOURCE_FAILING), "run `source check` on the agent's machine", text))
 }
