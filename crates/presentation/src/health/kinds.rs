@@ -218,6 +218,9 @@ kinds! {
 
     "Accounts" {
         TOKEN_EXPIRING = Kind::new("token_expiring", WARNING, "An API token that is in use expires within 30 days")
+            .rest("more API tokens in use that expire soon: #")
+            .listed_by("a user with the `manage_users` permission can list them, and replace each with `token create`",
+                "token list")
             .alerts(&["TokenExpiresSoon"]);
         ACCOUNT_LIMITED = Kind::new("account_limited", WARNING, "A user has reached a daily limit")
             .rest("more users who reached a daily limit: #")

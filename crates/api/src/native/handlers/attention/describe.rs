@@ -26,19 +26,32 @@ pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) ->
         }
         items.push(finding.into_item());
     }
-    items.extend(list.rest.map(|rest| summary(rest, state)));
+    let is_alone = items.is_empty();
+    items.extend(list.rest.map(|rest| summary(rest, state, is_alone, is_overview)));
     items
 }
 
 /// Returns the item that stands for the unlisted findings. It is as urgent as the worst of them.
-fn summary(rest: Rest, state: &State) -> AttentionItem {
-    let Rest { count, worst: Fact { kind, topic, severity, due_at, .. }, .. } = rest;
-    let (text, mut advice) = kind.summarize(count);
+fn summary(rest: Rest, state: &State, is_alone: bool, is_overview: bool) -> AttentionItem {
+    let Rest { count, worst: Fact { kind, topic, severity, mut due_at, .. }, .. } = rest;
+    let (mut text, mut advice) = kind.summarize(count);
+    let mut summarizes = Some(count as u64);
+
     if kind == kinds::MISSING_DATA {
         // The table of kinds cannot have this command, which contains the period.
         advice = Advice::new("see all of them", &missing_data::recent_statement(state));
+    } else if kind == kinds::TOKEN_EXPIRING {
+        // The caller may be unable to list the tokens, so an overview does not make them urgent. Other lists do, so
+        // that `status --check` has the same result for a viewer as for an administrator.
+        due_at = due_at.filter(|_| !is_overview);
+
+        // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
+        if is_alone {
+            text = format!("API tokens in use that expire soon: {count}");
+            summarizes = summarizes.filter(|_| !is_overview);
+        }
     }
 
     let fact = Fact { severity, due_at, ..Fact::new(kind, topic) };
-    AttentionItem { summarizes: Some(count as u64), ..fact.into_item(text, advice) }
+    AttentionItem { summarizes, ..fact.into_item(text, advice) }
 }

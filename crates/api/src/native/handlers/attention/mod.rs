@@ -91,7 +91,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     }
 
     items.extend(shown(source::attention::findings(state, has_leader), state, scope));
-    items.extend(token_attention::items(state, caller, scope));
+    items.extend(shown(token_attention::findings(state, caller), state, scope));
     items.extend(shown(license_notices(state), state, scope));
 
     // The producers that never summarize have not applied the filter yet.
