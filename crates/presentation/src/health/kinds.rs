@@ -45,6 +45,7 @@ kinds! {
         LICENSE_EXPIRED = Kind::new("license_expired", PROBLEM_OR_NOTE,
             "A license has expired, and nothing replaces it in full")
             .rest("more expired licenses: #")
+            .listed_by("list all of them", "status --all")
             .alerts(&["LicenseExpired"]);
         LICENSE_UNTRUSTED = Kind::new("license_untrusted", WARNING,
             "A license grants nothing, because its key is no longer trusted")
@@ -64,6 +65,7 @@ kinds! {
             "A stack is over its quota today, or was on its latest reported day")
             .impact(Today)
             .rest("more stacks over their quota: #")
+            .listed_by("list all of them", "status --all")
             .alerts(&["StackOverQuota", "QuotaWasExceeded"]);
         STACK_RUNS_OUT = Kind::new("stack_runs_out", WARNING_OR_NOTE, "A stack will use up its quota today")
             .impact(Today)
@@ -76,6 +78,7 @@ kinds! {
             "A pool is over its quota today, or was on its latest reported day")
             .impact(Today)
             .rest("more pools over their quota: #")
+            .listed_by("list all of them", "status --all")
             .alerts(&["PoolOverQuota", "QuotaWasExceeded"]);
         POOL_RUNS_OUT = Kind::new("pool_runs_out", WARNING_OR_NOTE, "A pool will use up its quota today")
             .impact(Today)

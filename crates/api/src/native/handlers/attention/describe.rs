@@ -7,7 +7,7 @@ use quartermaster_presentation::health::{Advice, Fact, kinds};
 use super::select::{Rest, Shortlist};
 use super::silence;
 use crate::native::handlers::accounting::missing_data;
-use crate::native::schema::AttentionItem;
+use crate::native::schema::{AttentionItem, Remedy};
 
 /// Returns an item for each finding that is shown, and one that summarizes the rest.
 pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) -> Vec<AttentionItem> {
@@ -33,11 +33,15 @@ pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) ->
 
 /// Returns the item that stands for the unlisted findings. It is as urgent as the worst of them.
 fn summary(rest: Rest, state: &State, is_alone: bool, is_overview: bool) -> AttentionItem {
-    let Rest { count, worst: Fact { kind, topic, severity, mut due_at, .. }, .. } = rest;
+    let Rest { count, are_messages, worst: Fact { kind, topic, severity, mut due_at, .. }, .. } = rest;
     let (mut text, mut advice) = kind.summarize(count);
     let mut summarizes = Some(count as u64);
 
-    if kind == kinds::MISSING_DATA {
+    if are_messages {
+        // Such a kind has the name of its category.
+        let command = format!("message list --category {}", kind.name);
+        advice = Advice::new("list all of them", &command).offer(Remedy::ListMessages, kind.name);
+    } else if kind == kinds::MISSING_DATA {
         // The table of kinds cannot have this command, which contains the period.
         advice = Advice::new("see all of them", &missing_data::recent_statement(state));
     } else if kind == kinds::TOKEN_EXPIRING {

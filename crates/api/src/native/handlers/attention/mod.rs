@@ -13,6 +13,7 @@ mod select;
 pub(in crate::native) mod shortlist;
 mod silence;
 mod unused_quota;
+mod volume;
 
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
@@ -79,7 +80,7 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(shown(misnamed::host_findings(state), state, scope));
     items.extend(shown(late::findings(state), state, scope));
     items.extend(shown(correction::finding(state), state, scope));
-    items.extend(messages::items(state, scope));
+    items.extend(shown(messages::findings(state).chain(overages::findings(state)), state, scope));
 
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {

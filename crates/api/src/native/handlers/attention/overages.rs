@@ -1,87 +1,73 @@
-//! Attention items for the pools and stacks that were over their quota on their latest closed day.
+//! Findings about the pools and stacks that were over their quota on their latest closed day.
 //!
 //! They have the same kinds as today's overages, which take their place. They are never urgent, because their day is over.
 
 use std::cmp::Reverse;
 
-use quartermaster_core::domain::pool;
+use quartermaster_core::domain::pool::{self, Pool};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::select::fullness;
 use quartermaster_core::projection::status::overage::{self, Overage};
-use quartermaster_presentation::health::{ItemBuilder as _, Kind, item, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds};
 use quartermaster_types::quantity::used_of;
 
-use super::Scope;
-use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+use super::volume::{Need, more_volume, top_consumers};
+use crate::native::schema::Topic;
 
 /// A pool or stack with an overage, and its figures of today.
 struct Subject<'a> {
     name: &'a str,
+    /// `None` for a stack.
+    pool: Option<&'a Pool>,
     overage: Overage,
     used_today: u64,
     quota_today: u64,
 }
 
-/// Returns the items about stacks, the worst first.
-pub(super) fn of_stacks(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+/// Returns the findings about stacks and then those about pools, each with the worst first.
+pub(super) fn findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    let today = state.calendar.today;
     let stacks = overage::of_stacks(state).map(|(stack, overage)| Subject {
         name: &stack.id,
+        pool: None,
         overage,
-        used_today: stack.used.on(state.calendar.today),
+        used_today: stack.used.on(today),
         quota_today: stack.quota_bytes,
     });
-
-    let to_item = |stack: Subject<'_>| {
-        let warning = stack.warning(Topic::Stack, kinds::STACK_OVER_QUOTA);
-        let command = format!("usage history --top --day {}", stack.overage.day);
-        match stack.step_if_resolved() {
-            Some(step) => warning.next(step, &command),
-            None => warning
-                .next("see which pool used the most, or add a license", &command)
-                .offer(Remedy::InstallLicense, ""),
-        }
-    };
-    worst_first(stacks, scope).map(to_item).collect()
-}
-
-/// Returns the items about pools, the worst first.
-pub(super) fn of_pools(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let sized_sums = pool::sized_sums(state);
     let pools = overage::of_pools(state).map(|(pool, overage)| Subject {
         name: &pool.name,
+        pool: Some(pool),
         overage,
-        used_today: pool.used.on(state.calendar.today),
+        used_today: pool.used.on(today),
         quota_today: pool::effective_quota(state, pool, &sized_sums),
     });
 
-    let to_item = |pool: Subject<'_>| {
-        let warning = pool.warning(Topic::Pool, kinds::POOL_OVER_QUOTA);
-        let command = format!("usage history --top {} --day {}", option("--pool", pool.name), pool.overage.day);
-        match pool.step_if_resolved() {
-            Some(step) => warning.next(step, &command),
-            None => warning
-                .next("check that day's top consumers, or raise the quota", &command)
-                .offer(Remedy::RaiseQuota, pool.name),
-        }
-    };
-    worst_first(pools, scope).map(to_item).collect()
+    // They are sorted instead of ranked, so that all of them follow today's overages.
+    let mut subjects: Vec<_> =
+        stacks.chain(pools).filter(|subject| subject.used_today <= subject.quota_today).collect();
+    subjects.sort_by_key(|Subject { pool, overage: Overage { usage, .. }, .. }| {
+        (pool.is_some(), Reverse(fullness(usage.used_bytes, usage.quota_bytes)))
+    });
+    subjects.into_iter().map(|subject| subject.finding(state))
 }
 
-/// Leaves out the subjects that are also over their quota today.
-fn worst_first<'a>(subjects: impl Iterator<Item = Subject<'a>>, scope: &Scope<'_>) -> std::vec::IntoIter<Subject<'a>> {
-    let is_wanted = |subject: &Subject<'_>| subject.used_today <= subject.quota_today && scope.includes(subject.name);
-    let mut wanted: Vec<_> = subjects.filter(is_wanted).collect();
-    wanted
-        .sort_by_key(|Subject { overage, .. }| Reverse(fullness(overage.usage.used_bytes, overage.usage.quota_bytes)));
-    wanted.into_iter()
-}
+impl<'a> Subject<'a> {
+    fn finding(self, state: &'a State) -> Finding<'a> {
+        let Subject { name, pool, overage: Overage { day, usage, .. }, .. } = self;
+        let (kind, topic) = match pool {
+            Some(_) => (kinds::POOL_OVER_QUOTA, Topic::Pool),
+            None => (kinds::STACK_OVER_QUOTA, Topic::Stack),
+        };
 
-impl Subject<'_> {
-    fn warning(&self, topic: Topic, kind: &Kind) -> AttentionItem {
-        let Overage { day, usage, .. } = self.overage;
-        let amounts = used_of(usage.used_bytes, usage.quota_bytes);
-        let text = format!("{topic} {} was over its quota on {day}: {amounts}", self.name);
-        AttentionItem { day: Some(day.into()), ..item(Severity::Warn, topic, kind, text).about(self.name) }
+        Fact { day: Some(day.into()), ..Fact::new(kind, topic).about(name) }.worded(move || {
+            let advice = match self.step_if_resolved() {
+                Some(step) => Advice::new(step, &top_consumers(pool, Some(day))),
+                None => more_volume(state, pool, Need::OverOn(day)),
+            };
+            let amounts = used_of(usage.used_bytes, usage.quota_bytes);
+            (format!("{topic} {name} was over its quota on {day}: {amounts}"), advice)
+        })
     }
 
     /// Returns the next step if the quota has since been raised far enough, so that only waiting is left.

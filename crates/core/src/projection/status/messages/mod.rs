@@ -17,7 +17,7 @@ use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
 
-pub use self::ranking::{Shortlist, URGENT_DAYS, by_category, worst};
+pub use self::ranking::{URGENT_DAYS, worst};
 use crate::codec::sha256::sha256;
 use crate::domain::gate::enforcement::{self, GateState};
 use crate::domain::license::allowance::Allowance;
@@ -129,8 +129,6 @@ pub struct MessageView {
     /// The stack; empty if none.
     pub stack: Name,
     pub license: Option<LicenseId>,
-    /// True if the exceeded limit is the one on accounts.
-    pub is_about_accounts: bool,
 }
 
 /// Returns all messages: pools, then stacks, then licenses, then limits, then orphans.
@@ -160,29 +158,35 @@ pub fn message(state: &State, id: &str) -> Option<MessageView> {
     causes(state, &Category::ALL).find(|cause| cause.id(state) == id).map(|cause| cause.view(state))
 }
 
-/// Describes the past expiries that no longer warn although nobody has accepted them, the newest first.
-#[must_use]
-pub fn old_expiries(state: &State) -> Vec<MessageView> {
-    let coverage = LazyCell::new(|| Coverage::new(state));
-    let mut causes = Vec::new();
-    for license in state.licensing.licenses.values().filter(|license| license.ends(state) <= state.now) {
-        let losses = coverage.losses(license);
-        if !losses.is_empty() && coverage.acceptance(license).is_none() && coverage.warned_losses(license).is_empty() {
-            causes.push(Cause::Expired(license, losses));
-        }
-    }
+/// Returns the causes of all messages except those about single past days, the most severe category first.
+pub fn current_causes(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let limits = exceeded(state).map(Cause::Exceeded);
+    let mut causes: Vec<_> = open_day(state).chain(ending_licenses(state)).chain(limits).collect();
+    causes.sort_by_key(|cause| cause.category().rank());
+    causes.into_iter().chain(orphans(state))
+}
 
-    let mut views: Vec<MessageView> = causes.into_iter().map(|cause| cause.view(state)).collect();
-    views.sort_by_key(|view| Reverse(view.created));
-    views
+/// Returns the past expiries that no longer warn although nobody has accepted them, the newest first.
+pub fn old_expiries(state: &State) -> impl Iterator<Item = Cause<'_>> {
+    let mut ended: Vec<_> =
+        state.licensing.licenses.values().filter(|license| license.ends(state) <= state.now).collect();
+    ended.sort_by_key(|license| Reverse(license.expires));
+
+    let coverage = LazyCell::new(|| Coverage::new(state));
+    ended.into_iter().filter_map(move |license| {
+        let losses = coverage.losses(license);
+        let is_old =
+            !losses.is_empty() && coverage.acceptance(license).is_none() && coverage.warned_losses(license).is_empty();
+        is_old.then_some(Cause::Expired(license, losses))
+    })
 }
 
 /// The cause of a message. There may be hundreds of thousands, so ids and texts are built only when needed.
-enum Cause<'a> {
+pub enum Cause<'a> {
     Warned(&'a PoolHistory, Day),
     PoolOver { pool: &'a Pool, quota: u64 },
     Warnings { pool: &'a Pool, warnings: usize },
-    Violating { pool: &'a Pool, slaves: u64 },
+    Violating { pool: &'a Pool, slaves: u64, end: Option<Day> },
     StackOver(&'a Stack),
     Expiring(&'a License, Vec<Loss<'a>>, Option<Shortage<'a>>),
     Expired(&'a License, Vec<Loss<'a>>),
@@ -268,7 +272,9 @@ impl<'a> Cause<'a> {
         std::array::from_fn(|at| hash[at])
     }
 
-    fn view(self, state: &State) -> MessageView {
+    /// Builds the message.
+    #[must_use]
+    pub fn view(self, state: &State) -> MessageView {
         let day_start = state.calendar.starts[0];
         let (created, description) = match self {
             Cause::Warned(history, day) => (
@@ -317,19 +323,7 @@ impl<'a> Cause<'a> {
         let [pool, slave, stack] = self.names().map(Name::from);
         let plain = self.plain(state, &description).unwrap_or_else(|| description.clone());
         let license = self.license();
-        let is_about_accounts = matches!(self, Cause::Exceeded(Excess { allowance: Allowance::Accounts, .. }));
-        MessageView {
-            id,
-            category: self.category(),
-            created,
-            description,
-            plain,
-            pool,
-            slave,
-            stack,
-            license,
-            is_about_accounts,
-        }
+        MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
     }
 
     /// Returns the human-readable text, if it differs from the vendor's wording.
@@ -343,7 +337,7 @@ impl<'a> Cause<'a> {
             Cause::Warnings { pool, warnings } => {
                 format!("slaves of pool {} have {}", pool.name, counted(*warnings as u64, "warning"))
             }
-            Cause::Violating { pool, slaves } => {
+            Cause::Violating { pool, slaves, .. } => {
                 format!("pool {} has {} in violation", pool.name, counted(*slaves, "slave"))
             }
             Cause::StackOver(stack) => {
@@ -411,7 +405,8 @@ fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
         let quota = pool::effective_quota(state, pool, &fixed_quota_sums);
         let over = (pool.used.on(today) > quota).then_some(Cause::PoolOver { pool, quota });
         let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, warnings: warnings.most });
-        let violated = (warnings.violating > 0).then_some(Cause::Violating { pool, slaves: warnings.violating });
+        let slaves = warnings.violating;
+        let violated = (slaves > 0).then_some(Cause::Violating { pool, slaves, end: warnings.violation_end });
         let closed = (enforcement::state_of(state, pool) == GateState::Closed).then_some(Cause::GateClosed(pool));
         [over, warned, violated, closed].into_iter().flatten()
     });

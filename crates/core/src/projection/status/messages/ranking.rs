@@ -5,6 +5,7 @@
 //! messages.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
@@ -17,95 +18,28 @@ use crate::projection::select::fullness;
 /// A warning is urgent if it is due within this many days.
 pub const URGENT_DAYS: u64 = 7;
 
-/// The most urgent messages of a category.
-#[derive(Debug)]
-pub struct Shortlist {
-    /// The messages, most urgent first.
-    pub messages: Vec<MessageView>,
-    /// The number of all messages in the category.
-    pub total: usize,
-}
-
 /// Returns the most urgent messages in these categories, most urgent first, and the total number of messages.
 #[must_use]
 pub fn worst(state: &State, categories: &[Category], limit: usize) -> (Vec<MessageView>, usize) {
-    let rankings = rank(state, causes(state, categories), limit);
-    let total = rankings.iter().map(|ranking| ranking.total).sum();
-    let causes = rankings.into_iter().flat_map(|ranking| ranking.candidates);
-    (causes.take(limit).map(|candidate| candidate.cause.view(state)).collect(), total)
-}
-
-/// Returns up to `limit` messages of each category that has any, most severe category first. `is_wanted` selects them by
-/// the name or id of their license, pool, slave or stack.
-#[must_use]
-pub fn by_category(
-    state: &State,
-    categories: &[Category],
-    limit: usize,
-    is_wanted: &dyn Fn(&str) -> bool,
-) -> Vec<Shortlist> {
-    let wanted = causes(state, categories).filter(|cause| match cause.license() {
-        Some(id) => is_wanted(&hex::encode(id)),
-        None => is_wanted(cause.names().into_iter().find(|name| !name.is_empty()).unwrap_or_default()),
-    });
-
-    let mut shortlists = Vec::new();
-    for Ranking { candidates, total } in rank(state, wanted, limit) {
-        if total > 0 {
-            let messages = candidates.into_iter().map(|candidate| candidate.cause.view(state)).collect();
-            shortlists.push(Shortlist { messages, total });
-        }
-    }
-    shortlists
-}
-
-/// The most urgent causes of one category.
-#[derive(Default)]
-struct Ranking<'a> {
-    candidates: Vec<Candidate<'a>>,
-    total: usize,
-}
-
-struct Candidate<'a> {
-    urgency: u128,
-    cause: Cause<'a>,
-}
-
-impl Ranking<'_> {
-    /// Sorts the candidates, and drops those beyond `limit`. Equally urgent ones keep their order.
-    fn trim(&mut self, limit: usize) {
-        self.candidates.sort_by_key(|candidate| Reverse(candidate.urgency));
-        self.candidates.truncate(limit);
-    }
-}
-
-/// Returns the `limit` most urgent causes of each category, most severe category first.
-fn rank<'a>(
-    state: &State,
-    causes: impl Iterator<Item = Cause<'a>>,
-    limit: usize,
-) -> [Ranking<'a>; Category::ALL.len()] {
-    let mut rankings = Category::ALL.map(|_| Ranking::default());
-    for cause in causes {
-        let ranking = &mut rankings[cause.category().rank()];
-        ranking.candidates.push(Candidate { urgency: cause.urgency(state), cause });
-        ranking.total += 1;
+    let mut worst = BTreeMap::new();
+    let mut total = 0;
+    for cause in causes(state, categories) {
+        // Equally urgent causes keep their order.
+        worst.insert((cause.category().rank(), Reverse(cause.urgency(state)), total), cause);
+        total += 1;
 
         // There may be hundreds of thousands of causes, so they are not all held at once.
-        if ranking.candidates.len() > limit.saturating_mul(2) {
-            ranking.trim(limit);
+        if worst.len() > limit {
+            worst.pop_last();
         }
     }
-
-    for ranking in &mut rankings {
-        ranking.trim(limit);
-    }
-    rankings
+    (worst.into_values().map(|cause| cause.view(state)).collect(), total)
 }
 
 impl Cause<'_> {
     /// Returns a sort key within the cause's category. A larger one is more urgent.
-    fn urgency(&self, state: &State) -> u128 {
+    #[must_use]
+    pub fn urgency(&self, state: &State) -> u128 {
         let today = state.calendar.today;
         match self {
             Cause::PoolOver { pool, quota } => fullness(pool.used.on(today), *quota),
@@ -140,7 +74,7 @@ impl Cause<'_> {
 impl Category {
     /// Returns the category's rank, most urgent first: errors, closed gates, then today's overuse, which is only INFO
     /// but can still be corrected, then warnings.
-    const fn rank(self) -> usize {
+    pub(super) const fn rank(self) -> usize {
         match self {
             Category::LicenseExpired => 0,
             Category::PoolViolatedSlaveCount => 1,
