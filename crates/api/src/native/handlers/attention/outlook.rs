@@ -44,8 +44,8 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     items.extend(shortlist::of_one_kind(&stacks, scope.per_kind, to_item));
     items.extend(shortlist::of_one_kind(&pools, scope.per_kind, to_item));
 
-    let mut seats: Vec<AttentionItem> =
-        sharing::attention(state).chain(seats.iter().map(to_item)).chain(binding::attention(state)).collect();
+    items.extend(super::shown(sharing::findings(state), state, scope));
+    let mut seats: Vec<AttentionItem> = seats.iter().map(to_item).chain(binding::attention(state)).collect();
     seats.sort_by_cached_key(|item| (item.due_at.map(|at| at.millis()), Reverse(waiting_jobs(state, item))));
     items.extend(shortlist::of_each_kind(seats, scope));
 }

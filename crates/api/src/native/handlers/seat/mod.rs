@@ -22,6 +22,7 @@ use quartermaster_core::projection::accounting::day_state;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::seat::{self, TypeView};
 use quartermaster_presentation::convert::seat_rules as rules;
+use quartermaster_presentation::health::{Fact, Kind};
 use quartermaster_presentation::refusal_messages::truncate;
 
 use super::account::list_after;
@@ -241,4 +242,9 @@ fn seat_day(state: &State, day: Day, stats: &SeatDay, is_bound: bool) -> schema:
 /// The seat type that a request names, if any.
 pub(super) fn requested_type(name: Option<String>) -> Option<Name> {
     name.filter(|name| !name.is_empty()).map(Name::from)
+}
+
+/// Starts a finding about a seat type. The more jobs wait, the worse it is.
+pub(in crate::native) fn fact(state: &State, kind: &'static Kind, name: &str) -> Fact {
+    Fact::new(kind, schema::Topic::Seats).about(name).ranked(state.seats.tally(name).waiting)
 }

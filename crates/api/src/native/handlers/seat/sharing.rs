@@ -13,12 +13,12 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::queue::{self, Backlog};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
+use quartermaster_presentation::health::{Advice, Finding, kinds, with_name};
 use quartermaster_types::quantity::counted;
 
-use super::{one, principal, requested_type};
+use super::{fact, one, principal, requested_type};
 use crate::native::handlers::{Call, Result, bad_body};
-use crate::native::schema::{self, AttentionItem, QueueOrder, Severity, Topic};
+use crate::native::schema::{self, QueueOrder};
 use crate::response::Response;
 
 /// A job that was refused more than this many days ago is assumed to have stopped waiting.
@@ -91,12 +91,13 @@ pub(super) fn requested_order(order: Option<QueueOrder>) -> Result<Option<Order>
 
 /// Returns a warning for `status` and the console about each type in which one user's waiting jobs block other users.
 /// It suggests the fair order.
-pub(in crate::native) fn attention(state: &State) -> impl Iterator<Item = AttentionItem> {
+pub(in crate::native) fn findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
     state.seats.types.keys().filter_map(|name| {
         let Backlog { user, jobs, blocked_users } = queue::blocking_backlog(&state.seats, name)?;
-        let others = counted(blocked_users, "other user");
-        let text = format!("{user} has {jobs} jobs waiting for seat type {name}, ahead of {others}");
-        let warning = item(Severity::Warn, Topic::Seats, kinds::SEAT_BACKLOG, text).about(name);
-        Some(warning.next("let the users take turns", &with_name("seat rules", name, "--order fair")))
+        Some(fact(state, kinds::SEAT_BACKLOG, name).worded(move || {
+            let others = counted(blocked_users, "other user");
+            let text = format!("{user} has {jobs} jobs waiting for seat type {name}, ahead of {others}");
+            (text, Advice::new("let the users take turns", &with_name("seat rules", name, "--order fair")))
+        }))
     })
 }
