@@ -1,17 +1,16 @@
 //! Attention items for the quotas and seats that have run out, or are forecast to.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::status::forecast::{Basis, Item, by_kind};
 use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_core::projection::usage::UsageHistory;
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, item, kinds, option};
 use quartermaster_types::duration::DAY_MS;
 
 use super::{Scope, shortlist};
-use crate::native::handlers::seat::{binding, idle, sharing};
+use crate::native::handlers::seat::{self, binding, idle, sharing};
 use crate::native::handlers::usage::forecast;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
@@ -44,10 +43,8 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     items.extend(shortlist::of_one_kind(&stacks, scope.per_kind, to_item));
     items.extend(shortlist::of_one_kind(&pools, scope.per_kind, to_item));
 
-    items.extend(super::shown(sharing::findings(state), state, scope));
-    let mut seats: Vec<AttentionItem> = seats.iter().map(to_item).chain(binding::attention(state)).collect();
-    seats.sort_by_cached_key(|item| (item.due_at.map(|at| at.millis()), Reverse(waiting_jobs(state, item))));
-    items.extend(shortlist::of_each_kind(seats, scope));
+    let seats = seats.into_iter().map(|prediction| of_seats(state, prediction));
+    items.extend(super::shown(sharing::findings(state).chain(seats).chain(binding::findings(state)), state, scope));
 }
 
 /// Returns true if little is left of a quota, or if a coming violation is urgent or only one warning away.
@@ -61,8 +58,23 @@ fn is_near(state: &State, prediction: &Item<'_>) -> bool {
     }
 }
 
-fn waiting_jobs(state: &State, item: &AttentionItem) -> u64 {
-    item.name.as_deref().map_or(0, |name| state.seats.tally(name).waiting)
+fn of_seats<'a>(state: &'a State, prediction: Item<'a>) -> Finding<'a> {
+    let name = prediction.name;
+    let fact = match prediction.basis {
+        Basis::NoSeats { waiting, .. } => seat::fact(state, kinds::NO_SEAT_FREE, name).note_if(waiting == 0),
+        _ => Fact::new(kinds::SEATS_RUN_OUT, Topic::Seats).about(name).due(prediction.at),
+    };
+    fact.worded(move || {
+        let sessions = format!("seat sessions {}", option("--type", name));
+        let advice = match prediction.basis {
+            Basis::NoSeats { idle: Some(seats), .. } => idle::advice(name, seats),
+            Basis::NoSeats { idle: None, .. } => {
+                Advice::new("release an unused seat, or buy more seats", &sessions).offer(Remedy::ReleaseSeat, name)
+            }
+            _ => Advice::new("buy more seats soon", &sessions).offer(Remedy::InstallLicense, ""),
+        };
+        (forecast::item(prediction, state.now).text.trim_end_matches('.').to_owned(), advice)
+    })
 }
 
 fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
@@ -71,7 +83,6 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
     let text = forecast::item(prediction.clone(), state.now).text;
     let new_item = |severity, topic, kind| item(severity, topic, kind, text.trim_end_matches('.')).about(name);
     let top_consumers = format!("usage history --top {}", option("--pool", name));
-    let sessions = format!("seat sessions {}", option("--type", name));
     let level = if is_near(state, prediction) { Severity::Warn } else { Severity::Info };
 
     match prediction.basis {
@@ -85,20 +96,6 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name)
             .due(prediction.at.into()),
-        Basis::NoSeats { waiting, idle, .. } => {
-            let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
-            let item = new_item(severity, Topic::Seats, kinds::NO_SEAT_FREE);
-            match idle {
-                Some(seats) => idle::with_advice(item, name, seats),
-                None => {
-                    item.next("release an unused seat, or buy more seats", &sessions).offer(Remedy::ReleaseSeat, name)
-                }
-            }
-        }
-        Basis::Seats { .. } => new_item(Severity::Info, Topic::Seats, kinds::SEATS_RUN_OUT)
-            .next("buy more seats soon", &sessions)
-            .offer(Remedy::InstallLicense, "")
-            .due(prediction.at.into()),
-        Basis::License(_) => new_item(Severity::Warn, Topic::License, kinds::LICENSE_EXPIRING),
+        _ => new_item(Severity::Warn, Topic::License, kinds::LICENSE_EXPIRING),
     }
 }

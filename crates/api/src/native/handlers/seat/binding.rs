@@ -11,17 +11,18 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holders};
+use quartermaster_core::domain::seat::types::SeatType;
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seat::{Obstacle, idle_seats};
-use quartermaster_presentation::health::{ItemBuilder as _, item, kinds, with_name};
+use quartermaster_presentation::health::{Advice, Finding, kinds, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;
 
-use super::idle;
+use super::{fact, idle};
 use crate::native::handlers::{Call, Result, done, seat};
 use crate::native::schema;
-use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+use crate::native::schema::Remedy;
 
 /// A job that the server has not listed for this long is probably listed under another host name.
 const MAX_UNMATCHED_MS: u64 = 15 * 60_000;
@@ -100,39 +101,38 @@ pub(in crate::native) fn holders(
 }
 
 /// Returns all problems of bound types.
-pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
-    paused(state)
-        .chain(exhausted(state))
-        .chain(unmatched(state))
-        .chain(oversized(state))
-        .chain(blocked(state))
-        .collect()
+pub(in crate::native) fn findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    paused(state).chain(exhausted(state)).chain(unmatched(state)).chain(oversized(state)).chain(blocked(state))
 }
 
 /// Returns a warning for each type that grants no seats, because it has no current reading or all seats are spare.
-fn paused(state: &State) -> impl Iterator<Item = AttentionItem> {
+fn paused(state: &State) -> impl Iterator<Item = Finding<'_>> {
     state.seats.bindings.types.iter().filter_map(move |(name, bound)| {
         let Binding { source, feature, spare } = &bound.binding;
-        let (problem, step) = match (bound.count, bound.current(state.now)) {
-            (None, _) => ("has not been read yet".to_owned(), "check the feature's name and the source's agent"),
-            (Some(count), None) => {
-                let age = rough(state.now.seconds().saturating_sub(count.at.seconds()));
-                (format!("has not been read for {age}"), "run `source check` on the agent's machine")
-            }
-            (_, Some(count)) if count.issued <= *spare => {
-                (format!("has {} issued and {spare} spare", count.issued), "bind the type with fewer spare seats")
-            }
-            _ => return None,
-        };
+        let current = bound.current(state.now);
+        if current.is_some_and(|count| count.issued > *spare) {
+            return None;
+        }
 
-        let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {problem}");
-        let warning = item(Severity::Warn, Topic::Seats, kinds::SEATS_PAUSED, text);
-        Some(warning.next(step, &with_name("source show", source, "")).about(name))
+        Some(fact(state, kinds::SEATS_PAUSED, name).worded(move || {
+            let (problem, step) = match (bound.count, current) {
+                (None, _) => ("has not been read yet".to_owned(), "check the feature's name and the source's agent"),
+                (Some(count), None) => {
+                    let age = rough(state.now.seconds().saturating_sub(count.at.seconds()));
+                    (format!("has not been read for {age}"), "run `source check` on the agent's machine")
+                }
+                (_, Some(count)) => {
+                    (format!("has {} issued and {spare} spare", count.issued), "bind the type with fewer spare seats")
+                }
+            };
+            let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {problem}");
+            (text, Advice::new(step, &with_name("source show", source, "")))
+        }))
     })
 }
 
 /// Returns a warning for each type whose jobs wait because no seat is available.
-fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
+fn exhausted(state: &State) -> impl Iterator<Item = Finding<'_>> {
     let seats = &state.seats;
     seats.bindings.types.iter().filter_map(move |(name, bound)| {
         let count = bound.current(state.now)?;
@@ -148,24 +148,28 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
             return None;
         }
 
-        let warning = |text: String| item(Severity::Warn, Topic::Seats, kinds::NO_SEAT_FREE, text).about(name);
-        let free = match idle_seats(state, seat_type) {
-            None => String::new(),
-            Some(idle) if idle.obstacle == Obstacle::Shortage => {
-                format!(", {} free ({})", idle.free, idle::purposes(idle, "seat"))
-            }
-            Some(idle) => {
-                let text = idle::text(name, count.issued, waiting, idle, "seat");
-                return Some(idle::with_advice(warning(text), name, idle));
-            }
-        };
-
-        let others = seats_of_others(state, name, count);
-        let text =
-            format!("no seat of {name} is available: {} issued, {others}{free}, {waiting} waiting", count.issued);
-        let step = "ask the holders to return unused seats, or buy more seats";
-        Some(warning(text).next(step, &with_name("source holders", name, "")))
+        Some(fact(state, kinds::NO_SEAT_FREE, name).worded(move || exhausted_words(state, seat_type, count, waiting)))
     })
+}
+
+fn exhausted_words(state: &State, seat_type: &SeatType, count: Count, waiting: u64) -> (String, Advice) {
+    let name = &seat_type.name;
+    let free = match idle_seats(state, seat_type) {
+        None => String::new(),
+        Some(idle) if idle.obstacle == Obstacle::Shortage => {
+            format!(", {} free ({})", idle.free, idle::purposes(idle, "seat"))
+        }
+        Some(idle) => return (idle::text(name, count.issued, waiting, idle, "seat"), idle::advice(name, idle)),
+    };
+
+    let others = seats_of_others(state, name, count);
+    let text = format!("no seat of {name} is available: {} issued, {others}{free}, {waiting} waiting", count.issued);
+    (text, with_holders("ask the holders to return unused seats, or buy more seats", name))
+}
+
+/// Returns a step with the command that lists the holders of a bound type.
+fn with_holders(step: &str, name: &str) -> Advice {
+    Advice::new(step, &with_name("source holders", name, ""))
 }
 
 /// Accounts for the seats of a full type that no job holds. Some are idle at the server, but are not meant for jobs.
@@ -185,7 +189,7 @@ fn seats_of_others(state: &State, name: &Name, count: Count) -> String {
 }
 
 /// Returns a warning for each type with jobs that the server has never listed.
-fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
+fn unmatched(state: &State) -> impl Iterator<Item = Finding<'_>> {
     let seats = &state.seats;
     let mut by_type: BTreeMap<&Name, (u64, &Name)> = BTreeMap::new();
     for (id, evidence) in seats.evidence.sessions.iter().filter(|(_, evidence)| !evidence.is_confirmed) {
@@ -199,21 +203,20 @@ fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
     }
 
     by_type.into_iter().map(|(name, (count, client))| {
-        let count = schema::amount_text(count, "seats");
-        let text = format!(
-            "seat type {name} may count {count} twice: the server does not list the hosts of jobs such as {client:?}"
-        );
-        let step = "compare the server's hosts with the jobs' client names";
-        item(Severity::Warn, Topic::Seats, kinds::SEATS_UNMATCHED, text)
-            .next(step, &with_name("source holders", name, ""))
-            .about(name)
+        fact(state, kinds::SEATS_UNMATCHED, name).worded(move || {
+            let count = schema::amount_text(count, "seats");
+            let text = format!(
+                "seat type {name} may count {count} twice: the server does not list the hosts of jobs such as {client:?}"
+            );
+            (text, with_holders("compare the server's hosts with the jobs' client names", name))
+        })
     })
 }
 
 /// Returns a warning for each type with a request that would not fit even on an idle server.
-fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
+fn oversized(state: &State) -> impl Iterator<Item = Finding<'_>> {
     let seats = &state.seats;
-    seats.evidence.types.keys().filter_map(|name| {
+    seats.evidence.types.keys().filter_map(move |name| {
         // Skip a type without a current reading, because its capacity is unknown.
         seats.bindings.types.get(name)?.current(state.now)?;
 
@@ -222,40 +225,40 @@ fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
         let mut requests = bound_queue::first_of_each_size(seats, name);
         let entry = requests.find(|entry| entry.need.least > capacity_for(&seats.principals_of(entry)))?;
 
-        let text = format!(
-            "a job waits for {} of seat type {name}, but only {} are neither spare nor reserved for others; smaller \
-             jobs pass it",
-            entry.need.least,
-            capacity_for(&seats.principals_of(entry)),
-        );
-        let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
-        let warning =
-            item(Severity::Warn, Topic::Seats, kinds::SEAT_REQUEST_TOO_LARGE, text).offer(Remedy::EditBinding, name);
-        Some(warning.next(step, &with_name("source holders", name, "")).about(name))
+        Some(fact(state, kinds::SEAT_REQUEST_TOO_LARGE, name).worded(move || {
+            let text = format!(
+                "a job waits for {} of seat type {name}, but only {} are neither spare nor reserved for others; \
+                 smaller jobs pass it",
+                entry.need.least,
+                capacity_for(&seats.principals_of(entry)),
+            );
+            let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
+            (text, with_holders(step, name).offer(Remedy::EditBinding, name))
+        }))
     })
 }
 
 /// Returns a warning for each type whose free seats stay idle until holders outside the queue return theirs.
-fn blocked(state: &State) -> impl Iterator<Item = AttentionItem> {
-    state.seats.evidence.types.keys().filter_map(|name| {
+fn blocked(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    state.seats.evidence.types.keys().filter_map(move |name| {
         let (entry, free) = bound_queue::blocked_by_outside(&state.seats, name, state.now)?;
         if state.now < entry.since.plus_ms(MIN_BLOCKED_WAIT_MS) {
             return None;
         }
 
-        let text = format!(
-            "the queue of seat type {name} is blocked with {} free: a job needs {}, which it cannot get until holders \
-             outside the queue return seats, and smaller jobs wait behind it",
-            schema::amount_text(free, "seats"),
-            entry.need.least,
-        );
-        let warning = item(Severity::Warn, Topic::Seats, kinds::SEAT_QUEUE_BLOCKED, text).about(name);
-        let holders = with_name("source holders", name, "");
-        if !queue::blocks_next_job(state, entry) {
-            return Some(warning.next("ask the holders to return seats", &holders));
-        }
+        Some(fact(state, kinds::SEAT_QUEUE_BLOCKED, name).worded(move || {
+            let text = format!(
+                "the queue of seat type {name} is blocked with {} free: a job needs {}, which it cannot get until \
+                 holders outside the queue return seats, and smaller jobs wait behind it",
+                schema::amount_text(free, "seats"),
+                entry.need.least,
+            );
+            if !queue::blocks_next_job(state, entry) {
+                return (text, with_holders("ask the holders to return seats", name));
+            }
 
-        let step = format!("remove the job with `seat release {}`, or ask the holders to return seats", entry.id);
-        Some(warning.offer(Remedy::ReleaseSeat, name).next(&step, &holders))
+            let step = format!("remove the job with `seat release {}`, or ask the holders to return seats", entry.id);
+            (text, with_holders(&step, name).offer(Remedy::ReleaseSeat, name))
+        }))
     })
 }

@@ -1,10 +1,10 @@
 //! Describes a type that has free seats, but none that a new job could get. The text says what the free ones are kept for.
 
 use quartermaster_core::projection::seat::{IdleSeats, Obstacle};
-use quartermaster_presentation::health::{ItemBuilder as _, option, with_name};
+use quartermaster_presentation::health::{Advice, option, with_name};
 use quartermaster_types::quantity::counted;
 
-use crate::native::schema::{AttentionItem, Remedy};
+use crate::native::schema::Remedy;
 
 /// Returns the description of a type with `count` seats. `unit` is the word for what a request's size counts.
 pub(in crate::native) fn text(name: &str, count: u64, waiting: u64, idle: IdleSeats<'_>, unit: &str) -> String {
@@ -35,20 +35,20 @@ pub(super) fn purposes(idle: IdleSeats<'_>, unit: &str) -> String {
     purposes.join("; ")
 }
 
-/// Adds the step that would put the free seats to use.
-pub(in crate::native) fn with_advice(item: AttentionItem, name: &str, idle: IdleSeats<'_>) -> AttentionItem {
-    let item = item.offer(Remedy::ReleaseSeat, name);
-    match idle.obstacle {
+/// Returns the step that would put the free seats to use.
+pub(in crate::native) fn advice(name: &str, idle: IdleSeats<'_>) -> Advice {
+    let advice = match idle.obstacle {
         Obstacle::Reservations => {
-            item.next("reduce the reservations if their owners do not need them", &with_name("seat show", name, ""))
+            Advice::new("reduce the reservations if their owners do not need them", &with_name("seat show", name, ""))
         }
         Obstacle::Request(id) => {
             let step = format!("wait for the holders to finish, or remove the request with `seat release {id}`");
-            item.next(&step, &with_name("seat queue", name, ""))
+            Advice::new(&step, &with_name("seat queue", name, ""))
         }
         Obstacle::Shortage => {
             let sessions = format!("seat sessions {}", option("--type", name));
-            item.next("release a seat whose workers are unused, or buy more workers", &sessions)
+            Advice::new("release a seat whose workers are unused, or buy more workers", &sessions)
         }
-    }
+    };
+    advice.offer(Remedy::ReleaseSeat, name)
 }
