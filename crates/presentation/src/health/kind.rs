@@ -2,7 +2,7 @@
 
 use quartermaster_types::api::{AttentionItem, ForecastKind, Severity};
 
-use super::{Advice, ItemBuilder as _, item, kinds};
+use super::{Advice, kinds};
 
 /// A kind of attention item.
 #[derive(Debug)]
@@ -72,13 +72,6 @@ impl Kind {
     pub fn summarize(&self, count: usize) -> (String, Advice) {
         let Summary { text, step, command } = self.summary;
         (text.replace('#', &count.to_string()), Advice::new(step, command))
-    }
-
-    /// Returns the summary of `count` items that are not listed. It ranks like `worst`, the first of them.
-    pub fn summary(&self, worst: &AttentionItem, count: usize) -> AttentionItem {
-        let Summary { text, step, command } = self.summary;
-        let summary = item(worst.severity, worst.topic, self, text.replace('#', &count.to_string()));
-        AttentionItem { due_at: worst.due_at, ..summary.next(step, command).summarizes(count) }
     }
 }
 

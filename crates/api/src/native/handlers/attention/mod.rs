@@ -10,7 +10,6 @@ mod outlook;
 mod overages;
 mod scope;
 mod select;
-pub(in crate::native) mod shortlist;
 mod silence;
 mod unused_quota;
 mod volume;
@@ -21,6 +20,7 @@ use quartermaster_core::domain::license::{Format, LicenseStatus};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
+use quartermaster_core::projection::status::forecast;
 use quartermaster_presentation::health;
 use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option};
 use quartermaster_replica::View;
@@ -33,6 +33,7 @@ use super::account::{oidc, token_attention};
 use super::accounting::{correction, missing_data};
 use super::gate::agent;
 use super::pool::misnamed;
+use super::seat::{binding, sharing};
 use super::usage::late;
 use super::{Call, Result, cluster, source};
 use crate::Context;
@@ -80,11 +81,18 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
     items.extend(shown(misnamed::host_findings(state), state, scope));
     items.extend(shown(late::findings(state), state, scope));
     items.extend(shown(correction::finding(state), state, scope));
-    items.extend(shown(messages::findings(state).chain(overages::findings(state)), state, scope));
+
+    let predictions = if has_leader { forecast::by_kind(state, usage) } else { Default::default() };
+    let [stacks, pools, violations, seats, _licenses] = predictions.map(|kind| outlook::findings(state, kind));
+    let is_superseded = outlook::superseded_by(&violations);
+    let messages = messages::findings(state).filter(|finding| !is_superseded(&finding.fact));
+    items.splice(0..0, shown(violations, state, scope));
+    items.extend(shown(messages.chain(overages::findings(state)), state, scope));
 
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
-        outlook::add(&mut items, state, usage, scope);
+        items.extend(shown(stacks.into_iter().chain(pools), state, scope));
+        items.extend(shown(sharing::findings(state).chain(seats).chain(binding::findings(state)), state, scope));
         items.extend(shown(silence::stopped_metering(state), state, scope));
         items.extend(shown(silence::silent_slaves(state), state, scope));
         items.extend(shown(missing_data::findings(state), state, scope));
@@ -97,8 +105,6 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
 
     // The producers that never summarize have not applied the filter yet.
     items.retain(|item| item.summarizes.is_some() || scope.includes_item(item));
-    replace_impossible_remedies(&mut items, state);
-    unused_quota::advise_activation(&mut items, state);
     health::sort(&mut items, state.now.into());
     items
 }
@@ -106,17 +112,6 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
 /// Selects and describes the findings of one producer.
 fn shown<'a>(findings: impl IntoIterator<Item = Finding<'a>>, state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     select(findings, scope).into_iter().flat_map(|list| describe(list, state, scope.is_overview)).collect()
-}
-
-/// Offers a new license instead of a larger quota for the pool of a free or trial license, which cannot be edited.
-fn replace_impossible_remedies(items: &mut [AttentionItem], state: &State) {
-    let is_fixed = |name: &str| state.pools.by_name.get(name).is_some_and(|pool| pool.fixed);
-    for item in items {
-        if item.remedy == Some(Remedy::RaiseQuota) && item.target.as_deref().is_some_and(is_fixed) {
-            item.remedy = Some(Remedy::InstallLicense);
-            item.target = None;
-        }
-    }
 }
 
 /// Returns a warning if the only valid licenses are built-in ones, and none of them belongs to the active license

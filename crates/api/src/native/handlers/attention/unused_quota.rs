@@ -1,15 +1,14 @@
-//! Attention items for licensed volume that slaves cannot use.
+//! Findings about licensed volume that slaves cannot use.
 
-use quartermaster_core::domain::license::stack::POOLABLE_GROUP;
 use quartermaster_core::domain::pool::Pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::domain::usage::placement::{chosen_pool, pool_for_all};
 use quartermaster_core::projection::slave::needs_pool;
-use quartermaster_presentation::health::{Advice, Fact, Finding, ItemBuilder as _, kinds, with_name};
+use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, with_name};
 use quartermaster_types::quantity::exact;
 
-use crate::native::schema::{AttentionItem, Remedy, Topic};
+use crate::native::schema::Topic;
 
 /// Returns a warning if slaves that no pool lists are counted in a stack without quota, while another stack has some.
 pub(super) fn unlisted_slaves(state: &State) -> Option<Finding<'_>> {
@@ -37,24 +36,4 @@ pub(super) fn unlisted_slaves(state: &State) -> Option<Finding<'_>> {
         let step = format!("remove `*` from the slaves of pool {name}, and give it to a pool of stack {}", other.id);
         (text, Advice::new(&step, &with_name("pool show", name, "")))
     }))
-}
-
-/// Changes the advice to buy volume if a license for more is installed, but its group is not active. That is the case
-/// after a site has fallen back to a free license, and has then added a new one.
-pub(super) fn advise_activation(items: &mut [AttentionItem], state: &State) {
-    let quota_of = |group: &str| {
-        let stacks = state.licensing.stacks.values().filter(|stack| stack.group == group);
-        stacks.map(|stack| stack.quota_bytes).fold(0, u64::saturating_add)
-    };
-    let unused = quota_of(POOLABLE_GROUP);
-    if unused <= quota_of(&state.licensing.active_group) {
-        return;
-    }
-
-    let step = format!("activate license group {POOLABLE_GROUP}, whose {} a day are not in use", exact(unused));
-    for item in items {
-        if item.remedy == Some(Remedy::InstallLicense) && matches!(item.topic, Topic::Stack | Topic::Pool) {
-            *item = item.clone().next(&step, &format!("group activate {POOLABLE_GROUP}")).offer(Remedy::Inspect, "");
-        }
-    }
 }
