@@ -370,20 +370,23 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_presentation::health::ItemBuilder as _;
+    use quartermaster_presentation::health::{Advice, Fact};
 
     use super::*;
 
     #[test]
     fn a_summary_counts_in_full_but_claims_no_unknown_level() {
         let now = Timestamp::from_millis(0);
-        let summary = |severity, kind| health::item(severity, Topic::Other, kind, "").summarizes(40);
+        let summary = |severity, kind| {
+            let item = Fact::new(kind, Topic::Other).into_item(String::new(), Advice::new("", ""));
+            AttentionItem { severity, summarizes: Some(40), ..item }
+        };
         for (item, state, text) in [
             (summary(Severity::Info, kinds::MISSING_DATA), State::Ok, "no problems or warnings"),
             (summary(Severity::Warn, kinds::MISSING_DATA), State::Warning, "1 warning, 39 other items"),
             (summary(Severity::Warn, kinds::ORPHAN_SLAVE), State::Warning, "40 warnings"),
             (
-                summary(Severity::Warn, kinds::POOL_OVER_QUOTA).due(now),
+                AttentionItem { due_at: Some(now), ..summary(Severity::Warn, kinds::POOL_OVER_QUOTA) },
                 State::Critical,
                 "1 urgent warning, 39 other items",
             ),

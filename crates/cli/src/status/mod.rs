@@ -16,8 +16,7 @@ use quartermaster_client::types::{
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Digest, ItemBuilder as _, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, kinds,
-    problems,
+    self, Advice, Digest, Fact, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, kinds, problems,
 };
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
@@ -202,9 +201,11 @@ impl Overview {
 
         let mut items = health::attention(&self.cluster, |time| time.to_string());
         let messages = self.messages.iter().flat_map(|messages| &messages.items);
-        items.extend(messages.map(|message| health::item_of_message(message).next("see all messages", "message list")));
+        items.extend(messages.map(health::item_of_message));
         let notices = self.identity.iter().flat_map(|identity| &identity.notices);
-        items.extend(notices.map(|notice| health::item(Severity::Info, Topic::License, kinds::LICENSE_NOTICE, notice)));
+        items.extend(notices.map(|notice| {
+            Fact::new(kinds::LICENSE_NOTICE, Topic::License).into_item(notice.clone(), Advice::new("", ""))
+        }));
         health::sort(&mut items, self.cluster.time);
         items
     }
@@ -227,8 +228,10 @@ impl Overview {
 
         // The forecast's notes go last, because they lie further ahead than anything that needs attention.
         let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
-        let notes = health::upcoming(forecast, attention, now)
-            .map(|ahead| health::item(Severity::Info, Topic::Other, kinds::FORECAST, ahead.text.trim_end_matches('.')));
+        let notes = health::upcoming(forecast, attention, now).map(|ahead| {
+            let text = ahead.text.trim_end_matches('.').to_owned();
+            Fact::new(kinds::FORECAST, Topic::Other).into_item(text, Advice::new("", ""))
+        });
         let items: Vec<AttentionItem> = attention.iter().cloned().chain(notes).collect();
         lines.extend(attention_lines(&items, now, lists_all));
         format_lines(lines)

@@ -1,12 +1,12 @@
-//! Judges whether the nodes' certificates still allow new connections, and builds the attention items about them.
+//! Judges whether the nodes' certificates still allow new connections, and returns the findings about them.
 
 use std::collections::BTreeMap;
 
-use quartermaster_types::api::{AttentionItem, Cluster, Member, Timestamp};
+use quartermaster_types::api::{Cluster, Member, Timestamp};
 use quartermaster_types::duration::DAY_MS;
 
-use super::attention::warning;
-use super::{ItemBuilder as _, kinds, quoted};
+use super::attention::fact;
+use super::{Advice, Finding, kinds, quoted};
 
 /// Certificates are listed this many days before they expire.
 const WARNING_DAYS: u64 = 30;
@@ -28,47 +28,49 @@ pub fn distrusts(one: &Member, other: &Member) -> bool {
 }
 
 /// Returns a warning if other members would reject the next connection of `member`.
-pub(super) fn distrusted(cluster: &Cluster, member: &Member) -> Option<AttentionItem> {
+pub(super) fn distrusted<'a>(cluster: &'a Cluster, member: &'a Member) -> Option<Finding<'a>> {
     let rejecting = cluster.members.iter().filter(|other| distrusts(other, member));
     let names: Vec<&str> = rejecting.map(|other| other.name.as_str()).collect();
     if names.is_empty() {
         return None;
     }
 
-    let text = format!("node {} cannot reconnect: its CA is not trusted by {}", member.name, names.join(", "));
-    let step = "before you restart any node, repeat the step of \"A new CA\" in docs/operate/certificates.md that a \
-        node has missed";
-    Some(warning(kinds::CERTIFICATES_DISTRUSTED, text).next(step, ""))
+    Some(fact(kinds::CERTIFICATES_DISTRUSTED).about(&member.name).worded(move || {
+        let text = format!("node {} cannot reconnect: its CA is not trusted by {}", member.name, names.join(", "));
+        let step = "before you restart any node, repeat the step of \"A new CA\" in docs/operate/certificates.md that \
+            a node has missed";
+        (text, Advice::new(step, ""))
+    }))
 }
 
 /// Returns a warning if a member's certificates expire soon or have expired.
-pub(super) fn ending(member: &Member, now: Timestamp) -> Option<AttentionItem> {
+pub(super) fn ending(member: &Member, now: Timestamp) -> Option<Finding<'_>> {
     let end = member.certificates_end?;
     let days = end.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
-    let when = match days {
-        None => "have expired".to_owned(),
-        Some(days) if days < WARNING_DAYS => format!("expire in {days}d"),
-        Some(_) => return None,
-    };
+    if days >= Some(WARNING_DAYS) {
+        return None;
+    }
 
-    let node = member.id;
-    let name = &member.name;
-    let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
-    let folder = super::option("--out-dir", &format!("{name}.certs"));
-    let command = format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host));
-
-    let item = warning(kinds::CERTIFICATES_ENDING, format!("the certificates of {name} {when}"));
-    Some(item.due(end).next("renew them, passing --host for each name that clients use", &command))
+    let Member { id, name, api, .. } = member;
+    let host = api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
+    Some(fact(kinds::CERTIFICATES_ENDING).about(name).due(end).worded(move || {
+        let when = days.map_or_else(|| "have expired".to_owned(), |days| format!("expire in {days}d"));
+        let folder = super::option("--out-dir", &format!("{name}.certs"));
+        let command = format!("cluster cert --operator-dir operator --node {id} {folder} --host {}", quoted(&host));
+        let step = "renew them, passing --host for each name that clients use";
+        (format!("the certificates of {name} {when}"), Advice::new(step, &command))
+    }))
 }
 
-pub(super) fn unusable(member: &Member) -> Option<AttentionItem> {
+pub(super) fn unusable(member: &Member) -> Option<Finding<'_>> {
     let error = member.certificates_error.as_ref()?;
-    let text = format!("node {} has unusable certificate files: {error}", member.name);
-    let step = "correct the files and reload the node before you restart any node";
-    Some(warning(kinds::CERTIFICATES_UNUSABLE, text).next(step, ""))
+    Some(fact(kinds::CERTIFICATES_UNUSABLE).about(&member.name).worded(move || {
+        let text = format!("node {} has unusable certificate files: {error}", member.name);
+        (text, Advice::new("correct the files and reload the node before you restart any node", ""))
+    }))
 }
 
-pub(super) fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
+pub(super) fn different_cas(cluster: &Cluster) -> Option<Finding<'_>> {
     let mut names_by_site: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for member in &cluster.members {
         if let Some(site) = &member.certificates_site {
@@ -79,11 +81,12 @@ pub(super) fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
         return None;
     }
 
-    let groups: Vec<_> =
-        names_by_site.iter().map(|(site, names)| format!("{} (site {site:.8})", names.join(", "))).collect();
-    let text = format!("the nodes have certificates from different CAs: {}", groups.join("; "));
-    let step = "give every node certificates from the new CA before you remove the old CA";
-    Some(warning(kinds::DIFFERENT_CAS, text).next(step, ""))
+    Some(fact(kinds::DIFFERENT_CAS).worded(move || {
+        let groups: Vec<_> =
+            names_by_site.iter().map(|(site, names)| format!("{} (site {site:.8})", names.join(", "))).collect();
+        let text = format!("the nodes have certificates from different CAs: {}", groups.join("; "));
+        (text, Advice::new("give every node certificates from the new CA before you remove the old CA", ""))
+    }))
 }
 
 #[cfg(test)]
@@ -98,6 +101,7 @@ mod tests {
     fn certificates_that_end_soon_are_listed_with_the_command_that_renews_them() {
         let (name, api) = ("n2".into(), "https://n2.example:8089".into());
         let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
+        let ending = |member, now| ending(member, now).map(Finding::into_item);
         assert_eq!(ending(&member, day(69)), None);
         let soon = ending(&member, day(91)).expect("an item");
         assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
@@ -113,7 +117,7 @@ mod tests {
                 certificates_site: site.map(|digit| digit.repeat(64)),
                 ..Member::default()
             });
-            different_cas(&Cluster { members: members.collect(), ..Cluster::default() }).map(|item| item.text)
+            different_cas(&Cluster { members: members.collect(), ..Cluster::default() }).map(|one| one.into_item().text)
         };
 
         assert_eq!(text([Some("a"), None, Some("a")]), None);

@@ -4,6 +4,7 @@
 //! *remedy*, which is the action that the console offers.
 
 mod attention;
+mod backups;
 mod certificates;
 mod command;
 mod disk;
@@ -14,7 +15,8 @@ pub mod kinds;
 mod ranking;
 mod upgrade;
 
-pub use attention::{ItemBuilder, attention, item, item_of_message, problems, quoted};
+pub use attention::{attention, findings, item_of_message, problems, quoted};
+pub use backups::Schedule;
 pub use certificates::distrusts;
 pub use command::{ACCEPT_EXPIRY, option, with_name};
 pub use finding::{Advice, Fact, Finding, Visibility};

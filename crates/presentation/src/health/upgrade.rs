@@ -1,10 +1,11 @@
 //! Describes an upgrade in progress: when it finalizes itself, or what keeps it from doing so.
 
 use quartermaster_core::domain::state::{FINALIZE_AFTER, OLDEST_SERVED_RULES};
-use quartermaster_types::api::{AttentionItem, Cluster, Member, Severity, Timestamp, Topic};
+use quartermaster_types::api::{Cluster, Member, Timestamp};
 use quartermaster_types::duration::millis;
 
-use super::{ItemBuilder as _, is_up, item, kinds};
+use super::attention::fact;
+use super::{Advice, Finding, is_up, kinds};
 
 /// An upgrade is overdue once any member has run the new release for this many days.
 const OVERDUE_DAYS: u64 = 30;
@@ -51,16 +52,17 @@ pub fn next_upgrade_step(cluster: &Cluster, time: impl Fn(Timestamp) -> String) 
 }
 
 /// Returns a note about an upgrade in progress, or a warning once it is overdue.
-pub(super) fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Option<AttentionItem> {
+pub(super) fn finding(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Option<Finding<'static>> {
     let step = next_upgrade_step(cluster, time)?;
-    let (severity, text) = if cluster.members.iter().any(|member| member.running_ms >= Some(OVERDUE_DAYS * DAY_MS)) {
-        let text =
-            format!("an upgrade is not finalized after {OVERDUE_DAYS} days, so some of its fixes are not active");
-        (Severity::Warn, text)
-    } else {
-        (Severity::Info, "an upgrade is in progress".to_owned())
-    };
-    Some(item(severity, Topic::Cluster, kinds::UPGRADE, text).next(&step, ""))
+    let is_overdue = cluster.members.iter().any(|member| member.running_ms >= Some(OVERDUE_DAYS * DAY_MS));
+    Some(fact(kinds::UPGRADE).note_if(!is_overdue).worded(move || {
+        let text = if is_overdue {
+            format!("an upgrade is not finalized after {OVERDUE_DAYS} days, so some of its fixes are not active")
+        } else {
+            "an upgrade is in progress".to_owned()
+        };
+        (text, Advice::new(&step, ""))
+    }))
 }
 
 /// Describes the problem if the cluster's rules are too old for the member to accept writes.
@@ -72,6 +74,8 @@ pub(super) fn awaits_rules(cluster: &Cluster, member: &Member) -> Option<String>
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_types::api::Severity;
+
     use super::*;
     use crate::health::problems;
 
@@ -90,7 +94,7 @@ mod tests {
     }
 
     fn listed(rules: u32, members: [Member; 2]) -> Option<(Severity, String)> {
-        let item = attention(&cluster(rules, members), |time| format!("day {}", time.millis() / DAY_MS))?;
+        let item = finding(&cluster(rules, members), |time| format!("day {}", time.millis() / DAY_MS))?.into_item();
         Some((item.severity, item.next_step))
     }
 

@@ -3,7 +3,6 @@
 //! `status`, the console and the metrics show this list. In the builder of an item, `next` sets the advice and the
 //! suggested command, `about` names the affected object, and `offer` sets the remedy.
 
-mod backups;
 mod describe;
 mod messages;
 mod outlook;
@@ -18,11 +17,10 @@ use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::license::{Format, LicenseStatus};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::status::forecast;
 use quartermaster_presentation::health;
-use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option};
+use quartermaster_presentation::health::{Advice, Fact, Finding, Schedule, kinds, option};
 use quartermaster_replica::View;
 use quartermaster_system::zone::Zone;
 
@@ -67,10 +65,10 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
         let cluster = cluster::cluster(cx, state);
         let zone = Zone::named(&state.settings.zone);
         has_leader = health::has_leader(&cluster);
-        items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
+        let time = move |time| zone.format(time, "%F %R");
+        items = shown(health::findings(&cluster, backup_schedule(cx, state), time), state, scope);
         items.extend(shown(oidc::provider_findings(cx), state, scope));
         items.extend(shown(oidc::broad_rule_findings(state, caller), state, scope));
-        backups::apply_schedule(&mut items, cx, state, Moment(cluster.time.millis()));
     }
 
     items.extend(shown(no_license(state), state, scope));
@@ -112,6 +110,17 @@ fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, i
 /// Selects and describes the findings of one producer.
 fn shown<'a>(findings: impl IntoIterator<Item = Finding<'a>>, state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     select(findings, scope).into_iter().flat_map(|list| describe(list, state, scope.is_overview)).collect()
+}
+
+/// Returns the schedule of backups, if there is one. A node that is down is assumed to have a folder.
+fn backup_schedule<'a>(cx: &Context, state: &'a State) -> Option<Schedule<'a>> {
+    if state.backups.every_ms == 0 {
+        return None;
+    }
+
+    let members = cx.replica.status().members;
+    let has_folder = members.is_empty() || members.iter().any(|member| !member.report.lacks_backup_folder);
+    Some(Schedule { backups: &state.backups, has_folder })
 }
 
 /// Returns a warning if the only valid licenses are built-in ones, and none of them belongs to the active license
