@@ -1,6 +1,6 @@
 //! The table of all kinds of attention items, in the sections of the manual's page.
 //!
-//! A new kind needs a row here, and a producer that passes it to [`item`](super::item). Keep the row of a kind that is
+//! A new kind needs a row here, and a producer that passes it to [`Fact`](super::Fact). Keep the row of a kind that is
 //! no longer produced, because older nodes send it. [`Kind`] explains the methods that complete a row.
 
 use quartermaster_types::api::{ForecastKind, Severity};

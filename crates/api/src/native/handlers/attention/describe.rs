@@ -20,7 +20,7 @@ pub(super) fn describe(list: Shortlist<'_>, state: &State, is_overview: bool) ->
 
     let mut items = Vec::new();
     for mut finding in list.shown.into_values() {
-        // An overview joins the items that have the same name, and this one would hide behind the slave's others.
+        // Without a name, it has a row of its own in an overview, instead of joining the slave's other items.
         if is_overview && list.kind == kinds::HOST_NAME_MISMATCH {
             finding.fact.name = Name::default();
         }
@@ -45,8 +45,8 @@ fn summary(rest: Rest, state: &State, is_alone: bool, is_overview: bool) -> Atte
         // The table of kinds cannot have this command, which contains the period.
         advice = Advice::new("see all of them", &missing_data::recent_statement(state));
     } else if kind == kinds::TOKEN_EXPIRING {
-        // The caller may be unable to list the tokens, so an overview does not make them urgent. Other lists do, so
-        // that `status --check` has the same result for a viewer as for an administrator.
+        // An overview calls only the named tokens urgent. With the deadline, `status --check` has the same result for
+        // a viewer as for an administrator.
         due_at = due_at.filter(|_| !is_overview);
 
         // If no token is named, this item is the only sign of the problem, so it needs a row of its own.

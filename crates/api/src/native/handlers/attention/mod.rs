@@ -1,13 +1,17 @@
-//! `GET /attention`: combines cluster health, messages and the forecast into one list of items, each with a next step.
+//! `GET /attention`: the problems that `status`, the console and the metrics show, each with a next step.
 //!
-//! `status`, the console and the metrics show this list. In the builder of an item, `next` sets the advice and the
-//! suggested command, `about` names the affected object, and `offer` sets the remedy.
+//! The list is made in three steps:
+//!
+//! 1. [`find`] asks each *producer* for its [`Finding`]s. A producer knows nothing about the request's parameters.
+//! 2. [`select()`] is the only code that filters, cuts and counts them.
+//! 3. [`describe()`] puts the selected ones into words, and summarizes the others.
+//!
+//! Nothing edits an item afterwards, because such a pass would miss what a summary stands for.
 
 mod describe;
 mod messages;
 mod outlook;
 mod overages;
-mod scope;
 mod select;
 mod silence;
 mod unused_quota;
@@ -25,8 +29,7 @@ use quartermaster_replica::View;
 use quartermaster_system::zone::Zone;
 
 use self::describe::describe;
-pub(in crate::native) use self::scope::Scope;
-use self::select::select;
+use self::select::{Scope, select};
 use super::account::{oidc, token_attention};
 use super::accounting::{correction, missing_data};
 use super::gate::agent;
@@ -37,7 +40,7 @@ use super::{Call, Result, cluster, source};
 use crate::Context;
 use crate::auth::Caller;
 use crate::native::as_of;
-use crate::native::schema::{Attention, AttentionItem, Remedy, Topic};
+use crate::native::schema::{Attention, AttentionItem, Cluster, Remedy, Topic};
 use crate::response::Response;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
@@ -56,60 +59,65 @@ pub fn public_attention(cx: &Context, view: &View) -> Vec<AttentionItem> {
 /// Returns the items, most urgent first. Without a caller, it leaves out those that need more than the `view` permission.
 fn list(cx: &Context, view: &View, caller: Option<&Caller>, scope: &Scope<'_>, is_current: bool) -> Vec<AttentionItem> {
     let state = &view.state;
-    let usage = &view.usage;
-    let mut items = Vec::new();
-    let mut has_leader = true;
-
     // The journal does not record the health of nodes, so as-of queries omit it.
-    if is_current {
-        let cluster = cluster::cluster(cx, state);
-        let zone = Zone::named(&state.settings.zone);
-        has_leader = health::has_leader(&cluster);
-        let time = move |time| zone.format(time, "%F %R");
-        items = shown(health::findings(&cluster, backup_schedule(cx, state), time), state, scope);
-        items.extend(shown(oidc::provider_findings(cx), state, scope));
-        items.extend(shown(oidc::broad_rule_findings(state, caller), state, scope));
-    }
+    let cluster = is_current.then(|| cluster::cluster(cx, state));
 
-    items.extend(shown(no_license(state), state, scope));
-    items.extend(shown(untrusted_licenses(state), state, scope));
-    items.extend(shown(unused_quota::unlisted_slaves(state), state, scope));
-    items.extend(shown(limited_accounts(state), state, scope));
-    items.extend(shown(misnamed::entry_findings(state), state, scope));
-    items.extend(shown(misnamed::host_findings(state), state, scope));
-    items.extend(shown(late::findings(state), state, scope));
-    items.extend(shown(correction::finding(state), state, scope));
-
-    let predictions = if has_leader { forecast::by_kind(state, usage) } else { Default::default() };
-    let [stacks, pools, violations, seats, _licenses] = predictions.map(|kind| outlook::findings(state, kind));
-    let is_superseded = outlook::superseded_by(&violations);
-    let messages = messages::findings(state).filter(|finding| !is_superseded(&finding.fact));
-    items.splice(0..0, shown(violations, state, scope));
-    items.extend(shown(messages.chain(overages::findings(state)), state, scope));
-
-    // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
-    if has_leader {
-        items.extend(shown(stacks.into_iter().chain(pools), state, scope));
-        items.extend(shown(sharing::findings(state).chain(seats).chain(binding::findings(state)), state, scope));
-        items.extend(shown(silence::stopped_metering(state), state, scope));
-        items.extend(shown(silence::silent_slaves(state), state, scope));
-        items.extend(shown(missing_data::findings(state), state, scope));
-        items.extend(shown(agent::findings(state), state, scope));
-    }
-
-    items.extend(shown(source::attention::findings(state, has_leader), state, scope));
-    items.extend(shown(token_attention::findings(state, caller), state, scope));
-    items.extend(shown(license_notices(state), state, scope));
-
-    // The producers that never summarize have not applied the filter yet.
-    items.retain(|item| item.summarizes.is_some() || scope.includes_item(item));
+    let findings = find(cx, view, cluster.as_ref(), caller);
+    let selected = select(findings, scope);
+    let mut items: Vec<_> = selected.into_iter().flat_map(|list| describe(list, state, scope.is_overview)).collect();
     health::sort(&mut items, state.now.into());
     items
 }
 
-/// Selects and describes the findings of one producer.
-fn shown<'a>(findings: impl IntoIterator<Item = Finding<'a>>, state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
-    select(findings, scope).into_iter().flat_map(|list| describe(list, state, scope.is_overview)).collect()
+/// Returns all findings. Equally urgent kinds are listed in this order.
+fn find<'a>(
+    cx: &'a Context,
+    view: &'a View,
+    cluster: Option<&'a Cluster>,
+    caller: Option<&'a Caller>,
+) -> impl Iterator<Item = Finding<'a>> {
+    let state = &*view.state;
+    let of_nodes = cluster.into_iter().flat_map(move |cluster| {
+        let zone = Zone::named(&state.settings.zone);
+        health::findings(cluster, backup_schedule(cx, state), move |time| zone.format(time, "%F %R"))
+            .into_iter()
+            .chain(oidc::provider_findings(cx))
+            .chain(oidc::broad_rule_findings(state, caller))
+    });
+
+    // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
+    let has_leader = cluster.is_none_or(health::has_leader);
+    let of_reports = has_leader.then(|| {
+        sharing::findings(state)
+            .chain(binding::findings(state))
+            .chain(silence::stopped_metering(state))
+            .chain(silence::silent_slaves(state))
+            .chain(missing_data::findings(state))
+            .chain(agent::findings(state))
+    });
+    let predictions = if has_leader { forecast::by_kind(state, &view.usage) } else { Default::default() };
+    let [stacks, pools, violations, seats, _licenses] = predictions.map(|kind| outlook::findings(state, kind));
+    let is_superseded = outlook::superseded_by(&violations);
+
+    // Coming violations go first, because they are worse than a day over quota.
+    violations
+        .into_iter()
+        .chain(of_nodes)
+        .chain(no_license(state))
+        .chain(untrusted_licenses(state))
+        .chain(unused_quota::unlisted_slaves(state))
+        .chain(limited_accounts(state))
+        .chain(misnamed::entry_findings(state))
+        .chain(misnamed::host_findings(state))
+        .chain(late::findings(state))
+        .chain(correction::finding(state))
+        .chain(messages::findings(state).filter(move |finding| !is_superseded(&finding.fact)))
+        .chain(overages::findings(state))
+        .chain([stacks, pools, seats].into_iter().flatten())
+        .chain(of_reports.into_iter().flatten())
+        .chain(source::attention::findings(state, has_leader))
+        .chain(token_attention::findings(state, caller))
+        .chain(license_notices(state))
 }
 
 /// Returns the schedule of backups, if there is one. A node that is down is assumed to have a folder.

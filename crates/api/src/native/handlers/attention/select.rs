@@ -3,12 +3,51 @@
 //! If ten pools will run out today, the worst three are listed by default, and a fourth item counts the other seven.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_presentation::health::{Fact, Finding, Kind, Visibility, kinds};
+use quartermaster_presentation::health::{Fact, Finding, Kind, MAX_PER_KIND, Visibility, kinds};
 
-use super::Scope;
+use crate::error::BadRequest;
 use crate::native::schema::{Severity, Topic};
+use crate::request::Head;
+
+const DEFAULT_PER_KIND: usize = 3;
+
+/// The items that a request asks for.
+pub(super) struct Scope<'a> {
+    /// Maximum number of items of each kind. The worst ones are listed, and one extra item summarizes the rest.
+    per_kind: usize,
+    /// True for a request without parameters, whose response favors brevity over detail.
+    pub(super) is_overview: bool,
+    /// The names of the requested objects, or none for all objects.
+    names: BTreeSet<&'a str>,
+}
+
+impl<'a> Scope<'a> {
+    pub(super) fn of(head: &'a Head) -> Result<Scope<'a>, BadRequest> {
+        let requested = head.number("per_kind")?;
+        let per_kind = requested.map_or(DEFAULT_PER_KIND, |number| usize::try_from(number).unwrap_or(usize::MAX));
+        if !(1..=MAX_PER_KIND).contains(&per_kind) {
+            let what = format!("expected a number from 1 to {MAX_PER_KIND}");
+            return Err(BadRequest::BadQuery { name: "per_kind", what });
+        }
+
+        let names = head.query.iter().filter(|(param, name)| param == "name" && !name.is_empty());
+        let names: BTreeSet<&str> = names.map(|(_, name)| name.as_str()).collect();
+        Ok(Scope { per_kind, is_overview: requested.is_none() && names.is_empty(), names })
+    }
+
+    /// Selects as many items as a request can.
+    pub(super) const fn everything() -> Scope<'a> {
+        Scope { per_kind: MAX_PER_KIND, is_overview: false, names: BTreeSet::new() }
+    }
+
+    /// Returns true if the request is about all objects, or about one of the fact's names.
+    fn includes(&self, fact: &Fact) -> bool {
+        let mut names = std::iter::once(&fact.name).chain(&fact.other_names);
+        self.names.is_empty() || names.any(|name| self.names.contains(name.as_str()))
+    }
+}
 
 /// The position of a finding within its kind, worst first: whether it is a note, its rank, and when it was found.
 type Place = (bool, Reverse<u128>, usize);
@@ -30,9 +69,9 @@ pub(super) struct Rest {
 }
 
 /// Returns the shortlists in the order of their first findings. The other findings are dropped as they arrive.
-pub(super) fn select<'a>(findings: impl IntoIterator<Item = Finding<'a>>, scope: &Scope<'_>) -> Vec<Shortlist<'a>> {
+pub(super) fn select<'a>(findings: impl Iterator<Item = Finding<'a>>, scope: &Scope<'_>) -> Vec<Shortlist<'a>> {
     let mut lists: Vec<Shortlist<'a>> = Vec::new();
-    for (position, finding) in findings.into_iter().filter(|finding| scope.selects(&finding.fact)).enumerate() {
+    for (position, finding) in findings.filter(|finding| scope.includes(&finding.fact)).enumerate() {
         let Fact { kind, topic, severity, rank, visibility, ref name, .. } = finding.fact;
         let place = (severity == Severity::Info, Reverse(rank), position);
 
