@@ -31,8 +31,8 @@ pub(super) fn for_error(status: u16, error: &ApiError) -> Option<String> {
             error.hint.as_ref().map(|hint| format!("{hint}; see the trusted keys: quartermaster key list"))
         }
         // The node's hints for these errors describe the HTTP request, which the user has not written, so they are
-        // dropped. A message with a line number keeps its hint, because it refers to a file that the user has supplied.
-        "bad_body" if !error.message.contains(" at line ") => None,
+        // dropped.
+        "bad_body" => None,
         "bad_query" | "bad_header" if super::wording::flag_of(error).is_some() => None,
         _ => error.hint.clone(),
     }
@@ -63,6 +63,13 @@ mod tests {
         assert!(reason("needs_upgrade").ends_with("cluster upgrade"));
         assert!(reason("clocks_disagree").ends_with("cluster time"));
         assert_eq!(reason("no_certificate"), "the node's hint");
+    }
+
+    #[test]
+    fn no_hint_describes_a_body_that_the_user_has_not_written() {
+        let message = "unknown field `colour` at line 1 column 9".to_owned();
+        let hint = Some("see the schema in /api/v1/openapi.json".to_owned());
+        assert_eq!(for_error(400, &ApiError { code: "bad_body".into(), message, numbers: json!({}), hint }), None);
     }
 
     #[test]
