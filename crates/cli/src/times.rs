@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use quartermaster_client::types::Timestamp;
 use quartermaster_client::{Client, ClientConfig, Credential, Discovery, IdToken, Proxy, Request};
 use quartermaster_presentation::fields::name;
+use quartermaster_presentation::times::replace_times;
 use quartermaster_system::zone::Zone;
 
 /// Maximum time to wait for the cluster's time zone.
@@ -83,18 +84,6 @@ pub(super) fn in_text(text: &str) -> String {
     replace_times(text, seconds)
 }
 
-/// Replaces only whole words in the API's exact format, so that file names and quoted input stay unchanged.
-fn replace_times(text: &str, format: impl Fn(Timestamp) -> String) -> String {
-    let replace = |word: &str| {
-        let bare = word.trim_start_matches('(').trim_end_matches([' ', '\n', '.', ',', ':', ';', ')', '?']);
-        match bare.parse::<Timestamp>() {
-            Ok(time) if time.to_string() == bare => word.replace(bare, &format(time)),
-            _ => word.to_owned(),
-        }
-    };
-    text.split_inclusive([' ', '\n']).map(replace).collect()
-}
-
 fn format(zone: &Zone, time: Timestamp, pattern: &str) -> String {
     let abbreviation = zone.abbreviation(time);
     // Many zones have only an offset, such as `+04`, as their abbreviation.
@@ -156,15 +145,6 @@ mod tests {
         ] {
             let (_, zone) = known_or_utc(Some(zone.to_owned()));
             assert_eq!(format(&zone, time.parse().unwrap(), "%F %R"), expected);
-        }
-    }
-
-    #[test]
-    fn file_names_and_typed_times_are_not_reformatted() {
-        let replace = |text: &str| replace_times(text, |_| "TIME".to_owned());
-        assert_eq!(replace("at 2026-11-30T09:07:06.577Z: x (2026-11-30T09:07:06.000Z)."), "at TIME: x (TIME).");
-        for text in ["2026-11-30T09:07:06.577Z.tar", "a/2026-11-30T09:07:06.577Z", "2026-11-30T09:07:06Z"] {
-            assert_eq!(replace(text), text);
         }
     }
 }

@@ -18,4 +18,5 @@ pub mod issuing;
 pub mod license_grants;
 pub mod refusal_messages;
 pub mod settings;
+pub mod times;
 pub mod vendors;

@@ -2,6 +2,7 @@
 
 use chrono::Days;
 use quartermaster_core::domain::time::{Calendar, Moment};
+use quartermaster_presentation::times::replace_times;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::api::{Date, Timestamp};
 use quartermaster_types::duration;
@@ -34,11 +35,7 @@ impl Clock {
 
     /// Rewrites the RFC 3339 times in an API message, which are in UTC, as local times.
     pub(crate) fn localize(&self, message: &str) -> String {
-        let localize_word = |word: &str| {
-            let time = word.trim_matches(['(', ')', ',', ';', ':', '.']);
-            time.parse().map_or_else(|_not_a_time| word.to_owned(), |at| word.replace(time, &self.minute(at)))
-        };
-        message.split(' ').map(localize_word).collect::<Vec<_>>().join(" ")
+        replace_times(message, |time| self.minute(time))
     }
 
     /// Shows a time with its date.
