@@ -25,6 +25,8 @@ pub(super) struct Action {
     pub(super) title: &'static str,
     /// The label of the button that leads to it.
     pub(super) button: &'static str,
+    /// The label of the button that performs it.
+    pub(super) submit_label: &'static str,
     /// The API operation id, which determines the method, path and right. A path parameter is taken from the field of the
     /// same name, or else from the subject.
     pub(super) operation: &'static str,
@@ -36,6 +38,8 @@ pub(super) struct Action {
     pub(super) confirm: Confirm,
     /// True if the preview also shows which recent days would have been over quota with this change.
     pub(super) replays: bool,
+    /// False if it sets only one entry of its subject, and so cannot undo a concurrent change.
+    pub(super) overwrites: bool,
     /// Builds the request body from the subject's name and the fields.
     pub(super) body: fn(&str, Value) -> String,
     pub(super) then: NextStep,
@@ -62,6 +66,8 @@ pub(super) enum NextStep {
     Token,
     /// The response is downloaded as a file with this extension.
     Download(&'static str),
+    /// The signed position in the response is downloaded without the JSON around it.
+    SignedPosition,
 }
 
 /// Creates an action without a subject or fields. The table of actions overrides its defaults.
@@ -70,6 +76,7 @@ pub(super) const fn action(id: ActionId, title: &'static str, button: &'static s
         id,
         title,
         button,
+        submit_label: title,
         operation,
         subject: Subject::None,
         fields: &[],
@@ -77,9 +84,15 @@ pub(super) const fn action(id: ActionId, title: &'static str, button: &'static s
         effect: "",
         confirm: Confirm::No,
         replays: false,
+        overwrites: true,
         body: |_, fields| fields.to_string(),
         then: NextStep::Screen,
     }
+}
+
+/// Like [`action`], for a form that edits its subject.
+pub(super) const fn edit(id: ActionId, title: &'static str, button: &'static str, operation: &'static str) -> Action {
+    Action { submit_label: "Save", ..action(id, title, button, operation) }
 }
 
 impl Action {
@@ -102,19 +115,13 @@ impl Action {
         self.writes() && self.subject != Subject::Member
     }
 
-    /// Returns the label of the button that performs the action.
-    pub(super) fn submit_label(&self) -> &'static str {
-        if self.id.name().starts_with("edit-") { "Save" } else { self.title }
-    }
-
     pub(super) fn writes(&self) -> bool {
         !self.route().reads()
     }
 
-    /// Returns true if the request must fail when somebody else has changed the subject since the form was opened. The
-    /// two exceptions only set one user's or group's number of seats, and overwrite nothing else.
+    /// Returns true if the request must fail when somebody else has changed the subject since the form was opened.
     pub(super) fn is_conditional(&self) -> bool {
-        self.route().is_versioned && !["reserveSeats", "limitSeats"].contains(&self.operation)
+        self.route().is_versioned && self.overwrites
     }
 
     pub(super) fn missing_right(&self, visit: &Visit) -> Option<Right> {

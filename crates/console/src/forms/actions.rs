@@ -13,7 +13,7 @@ use quartermaster_presentation::settings::Unit;
 use serde_json::json;
 
 use super::ActionId;
-use super::action::{Action, Confirm, NextStep, action};
+use super::action::{Action, Confirm, NextStep, action, edit};
 use super::field::{Field, Kind, field};
 use super::flow::Flow;
 use super::issuing::{Purpose, upload};
@@ -52,7 +52,7 @@ const USER: Subject = Subject::Item("users", name!(User.name));
 
 const NAME: Field = field("name", "Name", Kind::Name, "");
 const QUOTA: Field =
-    field("quota", "Quota", Kind::Name, "Per day, such as 500GB. MAX uses all the quota not assigned to other pools.");
+    field("quota", "Quota", Kind::Quota, "Per day, such as 500GB. MAX uses all the quota not assigned to other pools.");
 const SLAVES: Field = field(
     "slaves",
     "Slaves",
@@ -152,7 +152,7 @@ const LICENSES: &[Action] = &[
     Action {
         subject: Subject::OwnLicense,
         fields: &[
-            field("quota", "Quota", Kind::Line, "Per day, such as 100GB. Leave empty to issue only seats."),
+            field("quota", "Quota", Kind::QuotaOrEmpty, "Per day, such as 100GB. Leave empty to issue only seats."),
             field("seats", "Seats", Kind::Text, "One TYPE=COUNT per line, such as sim=4."),
             field(
                 "expires",
@@ -258,7 +258,7 @@ const POOLS: &[Action] = &[
         confirm: Confirm::Preview,
         replays: true,
         then: NextStep::Page("pool"),
-        ..action(ActionId::EditPool, "Edit pool", "Edit", "editPool")
+        ..edit(ActionId::EditPool, "Edit pool", "Edit", "editPool")
     },
     Action {
         subject: Subject::Gate,
@@ -274,7 +274,7 @@ const POOLS: &[Action] = &[
         ],
         effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode.",
         then: NextStep::Page("pool"),
-        ..action(ActionId::EditGate, "Edit gate", "Edit gate", "editPool")
+        ..edit(ActionId::EditGate, "Edit gate", "Edit gate", "editPool")
     },
     Action {
         subject: Subject::Item("pools", name!(Pool.name)),
@@ -404,6 +404,7 @@ const SEATS: &[Action] = &[
         ],
         effect: "Reserved seats are not available to anyone else.",
         then: NextStep::Page("seat-type"),
+        overwrites: false,
         ..action(ActionId::ReserveSeats, "Reserve seats", "Reserve", "reserveSeats")
     },
     Action {
@@ -419,6 +420,7 @@ const SEATS: &[Action] = &[
         ],
         effect: "Jobs beyond the limit wait, and others pass them. Running jobs are not stopped.",
         then: NextStep::Page("seat-type"),
+        overwrites: false,
         ..action(ActionId::LimitTokens, "Limit a user or group", "Limit tokens", "limitSeats")
     },
     Action {
@@ -469,7 +471,7 @@ const SEATS: &[Action] = &[
 const JOURNAL: &[Action] = &[Action {
     effect: "With this file you can later check that the journal was not rewritten: quartermaster journal verify \
          --checkpoint FILE",
-    then: NextStep::Download("position"),
+    then: NextStep::SignedPosition,
     ..action(ActionId::SignedPosition, "Download signed position", "Signed position", "signPosition")
 }];
 
@@ -520,7 +522,7 @@ const PEOPLE: &[Action] = &[
         fields: &[ROLES, ONLY_SLAVE, ONLY_SOURCE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
         effect: "The change takes effect immediately, including for existing tokens.",
         then: NextStep::Page("user"),
-        ..action(ActionId::EditUser, "Edit user", "Edit", "editUser")
+        ..edit(ActionId::EditUser, "Edit user", "Edit", "editUser")
     },
     Action {
         subject: USER,
@@ -571,7 +573,7 @@ const PEOPLE: &[Action] = &[
         subject: Subject::Item("roles", name!(Role.name)),
         fields: &[RIGHTS],
         effect: "The change takes effect immediately for everyone with this role.",
-        ..action(ActionId::EditRole, "Edit role", "Edit", "putRole")
+        ..edit(ActionId::EditRole, "Edit role", "Edit", "putRole")
     },
     Action {
         subject: Subject::Item("roles", name!(Role.name)),
@@ -590,7 +592,7 @@ const PEOPLE: &[Action] = &[
         fields: &[ROLES, MEMBERS],
         effect: "Members have the group's roles in addition to their own. People whom a link admits stay members.",
         confirm: Confirm::Preview,
-        ..action(ActionId::EditUserGroup, "Edit group", "Edit", "putUserGroup")
+        ..edit(ActionId::EditUserGroup, "Edit group", "Edit", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
@@ -620,7 +622,7 @@ const PEOPLE: &[Action] = &[
             serde_json::json!({"rules": fields["trust"], "intended": fields["intended_trust"]}).to_string()
         },
         then: NextStep::Page("user"),
-        ..action(ActionId::EditTrust, "Edit trust rules", "Trust rules", "setTrust")
+        ..edit(ActionId::EditTrust, "Edit trust rules", "Trust rules", "setTrust")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
@@ -633,7 +635,7 @@ const PEOPLE: &[Action] = &[
         effect: "The people in these groups of a provider can sign in as members. Those who lose their last link also lose \
             their tokens and seats.",
         confirm: Confirm::Preview,
-        ..action(ActionId::EditLinks, "Edit links", "Links", "setLinks")
+        ..edit(ActionId::EditLinks, "Edit links", "Links", "setLinks")
     },
     Action {
         subject: USER,
@@ -661,7 +663,7 @@ const CHANGES_OF_SETTINGS: &[Action] = &[
         fields: SETTINGS,
         effect: "These settings apply to the whole cluster. Enter durations as 30s, 15m, 12h or 7d.",
         flow: Flow::Settings,
-        ..action(ActionId::EditSettings, "Edit settings", "Edit", "changeSettings")
+        ..edit(ActionId::EditSettings, "Edit settings", "Edit", "changeSettings")
     },
     Action {
         subject: Subject::Policy,

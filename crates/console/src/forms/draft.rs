@@ -212,21 +212,17 @@ impl<'a> Draft<'a> {
             NextStep::Token => {
                 self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
             }
-            NextStep::Download(extension) => {
-                // The API wraps a signed position in JSON, but the file must contain only its text.
-                let file = if extension == "position" {
-                    let position: SignedPosition = api::body(&response)?;
-                    Response::of(StatusCode::OK, "text/plain; charset=utf-8", position.text)
-                } else {
-                    response
-                };
-                let clock = &self.visit.clock;
-                attachment(
-                    file,
-                    &format!("quartermaster-{}.{extension}", clock.zone.format(clock.now, "%Y%m%d-%H%M%S")),
-                )
+            NextStep::Download(extension) => self.download(response, extension),
+            NextStep::SignedPosition => {
+                let position: SignedPosition = api::body(&response)?;
+                self.download(Response::of(StatusCode::OK, "text/plain; charset=utf-8", position.text), "position")
             }
         })
+    }
+
+    fn download(&self, file: Response, extension: &str) -> Response {
+        let clock = &self.visit.clock;
+        attachment(file, &format!("quartermaster-{}.{extension}", clock.zone.format(clock.now, "%Y%m%d-%H%M%S")))
     }
 
     /// Redirects to a page that builds its success notice from the URL. The seal shows that this session has made that URL.
@@ -239,7 +235,7 @@ impl<'a> Draft<'a> {
     fn return_url(&self) -> Url {
         match self.action.then {
             NextStep::Page(page) => Url::page(page).with("name", self.visit.param("name")),
-            NextStep::Screen | NextStep::Token | NextStep::Download(_) => Url::page(self.screen),
+            _ => Url::page(self.screen),
         }
     }
 
@@ -473,7 +469,7 @@ impl<'a> Draft<'a> {
             ..Form::post(
                 &self.visit.here(),
                 inputs,
-                if self.is_preview_next() { "Preview" } else { action.submit_label() },
+                if self.is_preview_next() { "Preview" } else { action.submit_label },
             )
         }
     }

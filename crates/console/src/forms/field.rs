@@ -56,6 +56,9 @@ pub(super) enum Kind {
     Number,
     NumberOrNull,
     Bytes,
+    /// A size, or MAX. The API reads it as text.
+    Quota,
+    QuotaOrEmpty,
     /// Milliseconds, typed as `15m`.
     Span,
     Date,
@@ -141,6 +144,8 @@ impl Field {
             | Kind::NameOrNull
             | Kind::Line
             | Kind::Text
+            | Kind::Quota
+            | Kind::QuotaOrEmpty
             | Kind::Date
             | Kind::Stack
             | Kind::Pool
@@ -170,9 +175,8 @@ impl Field {
         parsed.map_err(|reason| Problem::bad_input(format!("{}: {reason}", self.label)))
     }
 
-    /// Returns true if it takes a size. A pool's quota is a text field, because it can also be MAX.
-    pub(super) fn is_size(&self) -> bool {
-        self.kind == Kind::Bytes || self.name == "quota"
+    pub(super) const fn is_size(&self) -> bool {
+        matches!(self.kind, Kind::Bytes | Kind::Quota | Kind::QuotaOrEmpty)
     }
 
     const fn is_required(&self) -> bool {
@@ -181,6 +185,7 @@ impl Field {
             Kind::Name
                 | Kind::Number
                 | Kind::Bytes
+                | Kind::Quota
                 | Kind::Span
                 | Kind::Date
                 | Kind::Password
