@@ -1,5 +1,6 @@
 //! CSV output: one row per item, with the API's field names as the header.
 
+use quartermaster_presentation::columns::heading;
 use quartermaster_presentation::csv::{BOM, quoted};
 use serde_json::Value;
 
@@ -11,14 +12,19 @@ pub(super) fn csv(items: &[Value], columns: &[Field]) -> String {
     items.iter().fold(head(columns), |text, item| text + &row(item, columns))
 }
 
-/// Formats the header. A column is named after the last segment of its JSON pointer.
+/// Returns the given columns, followed by those of `all` that they lack.
+pub(super) fn completed(first: &[Field], all: &[&'static str]) -> Vec<Field> {
+    let lacking = all.iter().filter(|column| first.iter().all(|field| name(field) != heading(column)));
+    first.iter().copied().chain(lacking.map(|column| ("", *column, Kind::Plain))).collect()
+}
+
 fn head(columns: &[Field]) -> String {
-    let name = |(_, pointer, kind): &Field| {
-        let name = pointer.rsplit('/').next().unwrap_or_default();
-        if *kind == Kind::Count { format!("{name}_count") } else { name.to_owned() }
-    };
     let names: Vec<String> = columns.iter().map(name).collect();
     format!("{BOM}{}\n", names.join(","))
+}
+
+fn name((_, pointer, kind): &Field) -> String {
+    heading(pointer).to_owned() + if *kind == Kind::Count { "_count" } else { "" }
 }
 
 /// Formats one item. Text is always quoted, so that spreadsheets with another separator do not split it.

@@ -14,7 +14,7 @@ use quartermaster_types::{duration, quantity};
 use rustix::fs::{FileType, fstat};
 use serde_json::Value;
 
-use super::csv::csv;
+use super::csv::{completed, csv};
 pub(super) use super::layout::grid;
 use super::layout::labelled;
 use super::list::in_list;
@@ -85,16 +85,23 @@ pub struct Output {
     format: Format,
     /// The message to print instead of an empty table.
     if_empty: Option<&'static str>,
+    /// All columns of the list, which CSV has even if a table does not.
+    all_columns: &'static [&'static str],
 }
 
 impl Output {
     pub(super) const fn new(format: Format) -> Output {
-        Output { format, if_empty: None }
+        Output { format, if_empty: None, all_columns: &[] }
     }
 
     /// Returns an output that prints `message` on standard error instead of an empty table.
     pub(super) const fn if_empty(self, message: &'static str) -> Output {
         Output { if_empty: Some(message), ..self }
+    }
+
+    /// Returns an output for the list that has these [CSV columns](quartermaster_presentation::columns).
+    pub(super) const fn of(self, all_columns: &'static [&'static str]) -> Output {
+        Output { all_columns, ..self }
     }
 
     /// Writes text. Control characters are escaped, because names come from other users.
@@ -153,7 +160,7 @@ impl Output {
 
     /// Formats `items` as CSV if that is the output format, and as a table otherwise.
     pub(super) fn table(self, items: &[Value], columns: &[Field]) -> String {
-        if self.is_csv() { csv(items, columns) } else { table(items, columns) }
+        if self.is_csv() { csv(items, &completed(columns, self.all_columns)) } else { table(items, columns) }
     }
 
     /// Writes a list: the whole response as JSON, or its `items` as a table.

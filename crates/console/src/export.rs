@@ -1,15 +1,12 @@
 //! Exports lists as files. An export has all rows that match the screen's filters, and is streamed in chunks.
-//!
-//! `name!` and `names!` turn fields of the API's types into column names, and fail to compile if a field does not
-//! exist.
 
 use bytes::Bytes;
 use futures_util::stream;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
-use quartermaster_presentation::fields::{name, names};
-use quartermaster_presentation::{csv, license_grants};
-use quartermaster_types::api::{DayState, JournalPage, License, Page, Term, UsageHistory, UsageRow, days_text};
+use quartermaster_presentation::fields::name;
+use quartermaster_presentation::{columns, csv, license_grants};
+use quartermaster_types::api::{DayState, JournalPage, License, Page, UsageHistory, UsageRow, days_text};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -26,119 +23,25 @@ const FILTERS: [&str; 16] = [
     "from", "to", "source", "feature",
 ];
 
-/// The columns of a license. `quota_bytes` and `seats` are sums over its terms.
-const LICENSE_COLUMNS: &[&str] = &[
-    name!(License.id),
-    name!(License.label),
-    name!(License.owner),
-    name!(License.format),
-    name!(License.kind),
-    name!(License.state),
-    name!(License.issue),
-    name!(License.key),
-    name!(License.created),
-    name!(License.starts),
-    name!(License.expires),
-    name!(License.installed),
-    name!(License.terms),
-    "quota_bytes",
-    "seats",
-    name!(License.unused),
-    "amount",
-    "unit",
-    "grants",
-    "accepted_by",
-];
-
-/// The columns of a license on a source, which is another license server that an agent monitors.
-const WATCHED_COLUMNS: &[&str] = &[
-    name!(SourceLicense.id),
-    name!(SourceLicense.label),
-    name!(SourceLicense.kind),
-    name!(WatchedLicense.sources),
-    name!(SourceLicense.starts),
-    name!(SourceLicense.expires),
-    name!(SourceLicense.amount),
-    name!(SourceLicense.unit),
-    name!(WatchedLicense.used),
-    name!(WatchedLicense.limit),
-    name!(WatchedLicense.estimated),
-];
-
-const HOLDER_COLUMNS: &[&str] = &[
-    name!(SourceHolder.source),
-    name!(SourceHolder.feature),
-    name!(FeatureHolder.name),
-    name!(FeatureHolder.user),
-    name!(FeatureHolder.seats),
-    name!(FeatureHolder.state),
-    name!(FeatureHolder.since),
-    name!(SourceHolder.read_at),
-];
-
 /// The lists by their path in the API, and their columns.
 const LISTS: [(&str, &[&str]); 17] = [
-    ("licenses", LICENSE_COLUMNS),
-    ("keys", names!(Key: id label algorithm trusted_since distrusted_since public_key)),
-    (
-        "pools",
-        names!(Pool:
-            name stack active used_bytes quota_bytes effective_quota_bytes warning_count warning_days in_violation
-            slave_count violating_slaves fixed created description slaves state owner literal_slaves gate
-            adjusted_bytes
-        ),
-    ),
-    (
-        "slaves",
-        names!(Slave:
-            slave label state pool pools used_bytes used_bytes_by_pool disallowed_bytes warning_count warning_days
-            in_violation silent first_report last_report features levels
-        ),
-    ),
-    ("sources", names!(Source: name kind state problem tried_at read_at next_expiry)),
-    ("source-licenses", WATCHED_COLUMNS),
-    ("source-features", names!(SourceFeature: source feature issued used reserved queued read_at)),
-    ("source-holders", HOLDER_COLUMNS),
-    ("messages", names!(Message: id severity category created text stack pool slave license)),
-    (
-        "seats",
-        names!(SeatType:
-            product description count used free kept borrowed waiting estimate_ms workers used_workers free_workers
-            can_choose_workers fixed_workers audited audit_threshold_bytes expires available
-        ),
-    ),
-    (
-        "sessions",
-        names!(Seat:
-            seat product state user address client workers reservation since waited_ms last_beat ends next_beat_in_ms
-            position estimate_ms held_ms reason limit_of
-        ),
-    ),
-    ("users", names!(User: name roles groups disabled slave created lock_outs)),
-    ("user-groups", names!(UserGroup: name roles member_count)),
-    ("roles", names!(Role: name builtin rights)),
-    ("tokens", names!(Token: id user kind label created expires restricted last_used)),
-    (
-        "journal",
-        names!(JournalRecord:
-            seq time actor credential token_id command outcome class origin asked refusal repeats events digest about
-        ),
-    ),
-    (
-        "usage",
-        &[
-            name!(UsageDay.day),
-            name!(UsageRow.name),
-            name!(UsageRow.used_bytes),
-            name!(UsageRow.quota_bytes),
-            name!(UsageRow.over),
-            name!(UsageRow.label),
-            name!(UsageDay.state),
-            name!(UsageRow.reported_bytes),
-            "unknown_days",
-            name!(UsageHistory.unadjusted_days),
-        ],
-    ),
+    ("licenses", columns::LICENSES),
+    ("keys", columns::KEYS),
+    ("pools", columns::POOLS),
+    ("slaves", columns::SLAVES),
+    ("sources", columns::SOURCES),
+    ("source-licenses", columns::SOURCE_LICENSES),
+    ("source-features", columns::SOURCE_FEATURES),
+    ("source-holders", columns::SOURCE_HOLDERS),
+    ("messages", columns::MESSAGES),
+    ("seats", columns::SEAT_TYPES),
+    ("sessions", columns::SESSIONS),
+    ("users", columns::USERS),
+    ("user-groups", columns::USER_GROUPS),
+    ("roles", columns::ROLES),
+    ("tokens", columns::TOKENS),
+    ("journal", columns::JOURNAL),
+    ("usage", columns::USAGE),
 ];
 
 /// The file format of an export.
@@ -159,14 +62,14 @@ impl Format {
     /// Returns the text that precedes the first row.
     fn header(self, columns: &[&str]) -> String {
         match self {
-            Format::Csv => csv::BOM.to_owned() + &csv::line(columns),
+            Format::Csv => csv::BOM.to_owned() + &csv::line(columns.iter().copied().map(columns::heading)),
             Format::JsonLines => String::new(),
         }
     }
 
     fn line(self, row: &Value, columns: &[&str]) -> String {
         match self {
-            Format::Csv => csv::line(columns.iter().map(|column| plain(&row[column]))),
+            Format::Csv => csv::line(columns.iter().map(|column| row.pointer(column).map(plain).unwrap_or_default())),
             Format::JsonLines => format!("{row}\n"),
         }
     }
@@ -237,24 +140,6 @@ pub(super) fn attachment(mut response: Response, name: &str) -> Response {
     response.with("content-disposition", &format!("attachment; filename=\"{name}\""))
 }
 
-/// Converts a license to a row, adding the total volume and seats of its terms.
-fn license_row(license: &License) -> Value {
-    let mut quota_bytes = 0_u64;
-    let mut seats = 0_u64;
-    for term in &license.terms {
-        match term {
-            Term::Volume { quota_bytes: bytes, .. } => quota_bytes = quota_bytes.saturating_add(*bytes),
-            Term::Seats { count, .. } => seats = seats.saturating_add(*count),
-            _ => {}
-        }
-    }
-
-    let mut row = license_grants::csv_row(license);
-    row["quota_bytes"] = quota_bytes.into();
-    row["seats"] = seats.into();
-    row
-}
-
 impl Reader {
     fn new(visit: &Visit, list: &'static str, file_stem: String, first_request: Url) -> Reader {
         Reader {
@@ -309,7 +194,7 @@ impl Reader {
             }
             "licenses" => {
                 let page: Page<License> = self.api.get(url.clone()).await?;
-                (page.items.iter().map(license_row).collect(), page.next)
+                (page.items.iter().map(license_grants::csv_row).collect(), page.next)
             }
             _ => self.api.get(url.clone()).await.map(|page: Page<Value>| (page.items, page.next))?,
         };
@@ -347,6 +232,7 @@ impl Reader {
         let mut rows: Vec<Value> = day.rows.iter().map(|row| json!(row)).collect();
         for row in &mut rows {
             row[name!(UsageDay.day)] = date.into();
+            row[name!(UsageDay.closed)] = day.closed.into();
             row[name!(UsageDay.state)] = json!(day.state);
             row["unknown_days"] = json!(self.unknown_days);
             row[name!(UsageHistory.unadjusted_days)] = json!(self.unadjusted_days);

@@ -30,6 +30,15 @@ macro_rules! pointer {
     }};
 }
 
+/// Several JSON pointers, each group with optional paths that are not checked: `pointers!([Pool: name; "gate/state"]
+/// [Stack: id])` is `&["/name", "/gate/state", "/id"]`.
+#[macro_export]
+macro_rules! pointers {
+    ($([$response:ident: $($field:ident)+ $(; $($path:literal)+)?])+) => {
+        &[$($($crate::fields::pointer!($response.$field),)+ $($(concat!("/", $path),)+)?)+]
+    };
+}
+
 /// Maps a Rust field name to its JSON name, which differs only for a keyword.
 #[macro_export]
 macro_rules! in_json {
@@ -45,3 +54,4 @@ pub use in_json;
 pub use name;
 pub use names;
 pub use pointer;
+pub use pointers;

@@ -8,6 +8,7 @@ pub mod address;
 pub mod audit;
 pub mod borrow_proof;
 pub mod build_info;
+pub mod columns;
 pub mod convert;
 pub mod credentials;
 pub mod csv;

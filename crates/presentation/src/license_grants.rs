@@ -35,10 +35,22 @@ fn main_amount(license: &License) -> Option<(Option<u64>, &str)> {
     amounts.min_by_key(|(amount, _)| amount.is_none())
 }
 
-/// Returns a license with the computed columns of the CSV list.
+/// Returns a license with the computed columns of the CSV list. `quota_bytes` and `seats` are sums over its terms.
 pub fn csv_row(license: &License) -> Value {
+    let mut quota_bytes = 0_u64;
+    let mut seats = 0_u64;
+    for term in &license.terms {
+        match term {
+            Term::Volume { quota_bytes: bytes, .. } => quota_bytes = quota_bytes.saturating_add(*bytes),
+            Term::Seats { count, .. } => seats = seats.saturating_add(*count),
+            _ => {}
+        }
+    }
+
     let (amount, unit) = main_amount(license).unzip();
     let mut row = json!(license);
+    row["quota_bytes"] = quota_bytes.into();
+    row["seats"] = seats.into();
     row["amount"] = json!(amount);
     row["unit"] = json!(unit);
     row["accepted_by"] = json!(license.acceptance.as_ref().map(|acceptance| &acceptance.user));

@@ -1,5 +1,6 @@
 //! What users see in a terminal: help, empty lists, and times in the cluster's time zone.
 
+use quartermaster_presentation::columns;
 use quartermaster_testkit::temp_dir;
 use serde_json::json;
 
@@ -36,6 +37,53 @@ fn help_groups_commands_and_lists_client_options_once() {
         list.contains(".SH EXAMPLES") && list.contains("client options") && !list.contains(r"token\-file"),
         "{list}"
     );
+}
+
+#[test]
+fn a_list_has_its_released_csv_columns_first_and_then_those_of_the_console() {
+    let cluster = Cluster::start(1);
+    for (line, all, released) in [
+        (
+            "license list",
+            columns::LICENSES,
+            "id,label,format,state,stack,quota_bytes,starts,expires,amount,unit,grants,accepted_by",
+        ),
+        ("key list", columns::KEYS, "id,algorithm,label,trusted_since,distrusted_since"),
+        (
+            "pool list",
+            columns::POOLS,
+            "name,stack,quota_bytes,used_bytes,warning_count,in_violation,slaves,state,owner,gate,adjusted_bytes",
+        ),
+        ("slave list", columns::SLAVES, "slave,label,pool,used_bytes,warning_count,silent,last_report"),
+        (
+            "usage history",
+            columns::USAGE,
+            "day,name,used_bytes,quota_bytes,over,closed,label,state,reported_bytes,unknown_days,unadjusted_days",
+        ),
+        ("message list", columns::MESSAGES, "severity,category,stack,pool,slave,created,text"),
+        ("source list", columns::SOURCES, "name,kind,state,problem,next_expiry,read_at"),
+        ("source licenses", columns::SOURCE_LICENSES, "id,label,kind,sources,amount,unit,used,limit,expires,estimated"),
+        ("source features", columns::SOURCE_FEATURES, "feature,source,issued,used,reserved,queued,type"),
+        ("source holders", columns::SOURCE_HOLDERS, "feature,source,name,user,seats,state,since,read_at"),
+        ("seat list", columns::SEAT_TYPES, "type,count,used,free,kept,borrowed,waiting,workers,free_workers,available"),
+        ("seat sessions", columns::SESSIONS, "seat,type,state,user,address,client,workers,since,ends,held_ms"),
+        ("user list", columns::USERS, "name,roles,groups,disabled,slave,created,source,vouched"),
+        ("user-group list", columns::USER_GROUPS, "name,roles,member_count_count"),
+        ("role list", columns::ROLES, "name,builtin,rights"),
+        ("token list", columns::TOKENS, "id,user,kind,label,created,expires,last_used,restricted"),
+        ("journal tail", columns::JOURNAL, "seq,time,actor,command,outcome,digest,about"),
+    ] {
+        let output = cluster.run(&format!("{line} -o csv")).succeeds().stdout();
+        let header = output.lines().next().expect("a header").trim_start_matches('\u{feff}');
+        assert!(header.starts_with(released), "{line}: {header}");
+
+        // The command line has released the size of a user group under another name.
+        let mut found: Vec<&str> = header.split(',').filter(|name| *name != "member_count_count").collect();
+        let mut expected: Vec<&str> = all.iter().copied().map(columns::heading).collect();
+        found.sort_unstable();
+        expected.sort_unstable();
+        assert_eq!(found, expected, "{line}");
+    }
 }
 
 #[test]

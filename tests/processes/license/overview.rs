@@ -37,7 +37,7 @@ fn status_shows_licenses_and_sources_apart_with_their_expiry() {
 
     cluster
         .run("license list -o csv")
-        .prints("id,label,format,state,stack,quota_bytes,starts,expires,amount,unit,grants,accepted_by\n")
+        .prints("id,label,format,state,stack,quota_bytes,starts,expires,amount,unit,grants,accepted_by,")
         .prints(r#",1024,"bytes","#)
         .prints(r#",1000,"nodes","#)
         .prints(r#",400,"shards","#)

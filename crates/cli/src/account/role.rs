@@ -4,6 +4,7 @@ use clap::Subcommand;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Role, RoleRights};
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
 use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target};
@@ -67,7 +68,8 @@ impl RoleCommand {
         let client = context.client.connect()?;
         match self {
             RoleCommand::List => {
-                context.out.list(&client.send(Request::roles().query("all", true)).await?.json()?, &COLUMNS)
+                let roles = client.send(Request::roles().query("all", true)).await?.json()?;
+                context.out.of(columns::ROLES).list(&roles, &COLUMNS)
             }
             RoleCommand::Show { name } => context.out.one(&client.send(Request::role(&name)).await?.json()?, &COLUMNS),
             RoleCommand::Put { name, rights, mode, yes } => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewToken, TokenAnswer};
 use quartermaster_client::{Client, Request};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::{name, pointer};
 use quartermaster_types::duration;
 
@@ -77,7 +78,8 @@ impl TokenCommand {
             TokenCommand::List { owner } => {
                 warnings::unknown(&client, Object::User, owner.as_deref()).await;
                 let request = Request::tokens().query("all", true).maybe("user", owner);
-                context.out.if_empty("no tokens found").list(&client.send(request).await?.json()?, &COLUMNS)
+                let tokens = client.send(request).await?.json()?;
+                context.out.of(columns::TOKENS).if_empty("no tokens found").list(&tokens, &COLUMNS)
             }
             TokenCommand::Create(create) => {
                 create.hand_over(context, &client, create.request(context, &client).await?).await

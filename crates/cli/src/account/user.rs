@@ -9,7 +9,7 @@ use clap::Subcommand;
 use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
 use quartermaster_client::{Client, Reply, Request, Secret};
 use quartermaster_presentation::fields::pointer;
-use quartermaster_presentation::vendors;
+use quartermaster_presentation::{columns, vendors};
 
 use super::oidc;
 use crate::account::oidc::TrustChange;
@@ -173,6 +173,7 @@ impl UserCommand {
         let out = context.out;
         match self {
             UserCommand::List { search } => out
+                .of(columns::USERS)
                 .if_empty("no users found")
                 .list(&search.list(&client, Request::users().query("all", true)).await?, &COLUMNS),
             UserCommand::Show { name } => show(out, &Response::to(Request::user(&name), &client).await?),

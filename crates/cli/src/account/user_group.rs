@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
 use quartermaster_client::{Client, Request};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
 use super::oidc;
@@ -101,6 +102,7 @@ impl UserGroupCommand {
         let out = context.out;
         match self {
             UserGroupCommand::List => out
+                .of(columns::USER_GROUPS)
                 .if_empty("no user groups found")
                 .list(&client.send(Request::user_groups().query("all", true)).await?.json()?, &COLUMNS),
             UserGroupCommand::Show { name } => {

@@ -8,6 +8,7 @@ use indicatif::ProgressBar;
 use quartermaster_client::types::Outcome;
 use quartermaster_client::{Client, Journal, Newest};
 use quartermaster_core::domain::command::{Class, CommandKind};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use serde_json::Value;
 
@@ -204,12 +205,13 @@ struct Printer<'a> {
 impl Printer<'_> {
     fn print(&mut self, records: &[Value]) -> Result<(), Failure> {
         let is_csv = self.context.out.is_csv();
+        let columns = csv::completed(&COLUMNS, columns::JOURNAL);
         for record in records {
             self.listed.add(record);
             let with_header = std::mem::take(&mut self.needs_header);
             self.context.out.stream(record, || match (is_csv, with_header) {
-                (true, true) => csv::csv(std::slice::from_ref(record), &COLUMNS),
-                (true, false) => csv::row(record, &COLUMNS),
+                (true, true) => csv::csv(std::slice::from_ref(record), &columns),
+                (true, false) => csv::row(record, &columns),
                 (false, _) => record_row(record, with_header),
             })?;
         }

@@ -8,6 +8,7 @@ use quartermaster_client::types::NewKey;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
 use crate::print::{Field, Kind};
@@ -73,7 +74,7 @@ impl KeyCommand {
         match self {
             KeyCommand::List => {
                 let reply = context.client.connect()?.send(Request::issuer_keys().query("all", true)).await?;
-                context.out.if_empty("no issuer keys found").list(&reply.json()?, &COLUMNS)
+                context.out.of(columns::KEYS).if_empty("no issuer keys found").list(&reply.json()?, &COLUMNS)
             }
             KeyCommand::Show { id } => {
                 let client = context.client.connect()?;

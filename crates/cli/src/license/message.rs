@@ -4,6 +4,7 @@ use clap::Subcommand;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Message, Page, Severity};
 use quartermaster_core::projection::status::messages::Category;
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
 use crate::print::{Field, Kind, format_cell, grid, plain};
@@ -51,7 +52,7 @@ impl MessageCommand {
         let messages = Response::<Page<Message>>::to(request, &client).await?;
 
         if !context.out.is_table() {
-            return context.out.list(&messages.json, &COLUMNS);
+            return context.out.of(columns::MESSAGES).list(&messages.json, &COLUMNS);
         }
         if !is_filtered {
             context.out.say("note: messages cover only some problems; for all of them, run: quartermaster status");

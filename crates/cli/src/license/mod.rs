@@ -32,7 +32,7 @@ use quartermaster_core::signing::vendor::VendorLicense;
 use quartermaster_core::signing::{self, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
 use quartermaster_presentation::convert::term;
 use quartermaster_presentation::fields::pointer;
-use quartermaster_presentation::vendors;
+use quartermaster_presentation::{columns, vendors};
 use serde_json::{Value, json};
 use summary::{say_other_terms, table};
 
@@ -241,7 +241,7 @@ impl LicenseCommand {
                     context.out.list(&page.json, &COLUMNS)
                 } else {
                     let rows: Vec<Value> = page.items.iter().map(summary::csv_row).collect();
-                    context.out.list(&json!({"items": rows}), &COLUMNS)
+                    context.out.of(columns::LICENSES).list(&json!({"items": rows}), &COLUMNS)
                 }
             }
             LicenseCommand::Show { id } => show(context, id).await,

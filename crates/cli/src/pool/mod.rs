@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, Slave};
 use quartermaster_client::{Client, Request};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::option;
 use selection::Selection;
@@ -193,7 +194,7 @@ impl PoolCommand {
                 let pools = search.list(&client, request).await?;
                 let pools = selection.apply(pools);
                 let columns = if context.out.is_table() { table_columns(&pools) } else { COLUMNS.to_vec() };
-                context.out.if_empty("no pools found").list(&pools, &columns)
+                context.out.of(columns::POOLS).if_empty("no pools found").list(&pools, &columns)
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {

@@ -20,6 +20,7 @@ use clap::Subcommand;
 use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest, SeatState};
 use quartermaster_client::{Client, ClientError, Reply, Request};
 use quartermaster_presentation::borrow_proof::STAYS_BORROWED;
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration::millis;
 use quartermaster_types::quantity;
@@ -281,7 +282,8 @@ impl SeatCommand {
                 let state = warnings::filter_value("state", state, SeatState::WORDS.iter().copied());
                 let request = Request::sessions().query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
-                out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &session_columns(context))
+                let sessions = client.send(request).await?.json()?;
+                out.of(columns::SESSIONS).if_empty("no sessions found").list(&sessions, &session_columns(context))
             }
             SeatCommand::Beat { id } => {
                 let (client, id) = session(context, id).await?;
@@ -329,7 +331,7 @@ impl SeatCommand {
 
 async fn list(context: &Context) -> Result<(), Failure> {
     let types = fetch(context, Request::seat_types().query("all", true)).await?;
-    context.out.if_empty("no seat types found").list(&types, &bind::columns(context, &types))
+    context.out.of(columns::SEAT_TYPES).if_empty("no seat types found").list(&types, &bind::columns(context, &types))
 }
 
 /// Returns the columns of `seat sessions`. A table shows the duration before the times, because a narrow terminal hides

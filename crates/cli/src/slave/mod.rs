@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use quartermaster_client::types::{MovedSlaves, SlaveChanges};
 use quartermaster_client::{Client, Request};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration;
 
@@ -132,10 +133,8 @@ impl SlaveCommand {
                     None => request.query("all", true),
                 };
                 let slaves = search.list(&client, request).await?;
-                context
-                    .out
-                    .if_empty("no slaves found")
-                    .list(&slaves, if context.out.is_table() { &TABLE_COLUMNS } else { &COLUMNS })
+                let out = context.out.of(columns::SLAVES).if_empty("no slaves found");
+                out.list(&slaves, if out.is_table() { &TABLE_COLUMNS } else { &COLUMNS })
             }
             SlaveCommand::Show { guid } => {
                 let guid = labels::slave(&client, guid).await?;

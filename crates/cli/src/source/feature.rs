@@ -3,6 +3,7 @@
 use clap::Args;
 use quartermaster_agent::CheckedSource;
 use quartermaster_client::Request;
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
 use crate::print::{Field, Kind, grid, plain};
@@ -43,23 +44,18 @@ pub(crate) struct Selection {
 
 impl Selection {
     pub(crate) async fn features(self, context: &Context) -> Result<(), Failure> {
-        self.list(context, Request::source_features(), "no features found", &FEATURES).await
+        let features = self.fetch(context, Request::source_features()).await?;
+        context.out.of(columns::SOURCE_FEATURES).if_empty("no features found").list(&features, &FEATURES)
     }
 
     pub(crate) async fn holders(self, context: &Context) -> Result<(), Failure> {
-        self.list(context, Request::source_holders(), "the last reading lists no holders", &HOLDERS).await
+        let holders = self.fetch(context, Request::source_holders()).await?;
+        context.out.of(columns::SOURCE_HOLDERS).if_empty("the last reading lists no holders").list(&holders, &HOLDERS)
     }
 
-    async fn list(
-        self,
-        context: &Context,
-        request: Request,
-        if_empty: &'static str,
-        columns: &[Field],
-    ) -> Result<(), Failure> {
+    async fn fetch(self, context: &Context, request: Request) -> Result<serde_json::Value, Failure> {
         let request = request.query("all", true).maybe("feature", self.feature).maybe("source", self.source);
-        let reply = context.client.connect()?.send(request.maybe("search", self.search)).await?;
-        context.out.if_empty(if_empty).list(&reply.json()?, columns)
+        Ok(context.client.connect()?.send(request.maybe("search", self.search)).await?.json()?)
     }
 }
 

@@ -13,6 +13,7 @@ use quartermaster_client::types::{
     usage_text,
 };
 use quartermaster_core::domain::time::Moment;
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use serde_json::json;
 
@@ -133,7 +134,8 @@ impl SourceCommand {
         match self {
             SourceCommand::List { search } => {
                 let request = Request::sources().query("all", true);
-                context.out.if_empty("no sources found").list(&search.list(&client()?, request).await?, &COLUMNS)
+                let sources = search.list(&client()?, request).await?;
+                context.out.of(columns::SOURCES).if_empty("no sources found").list(&sources, &COLUMNS)
             }
             SourceCommand::Licenses => {
                 let request = Request::source_licenses().query("all", true);
@@ -141,7 +143,7 @@ impl SourceCommand {
                 if context.out.is_table() {
                     context.out.if_empty("no source licenses found").either(&page.json, || licenses_table(&page.items))
                 } else {
-                    context.out.list(&page.json, &LICENSES)
+                    context.out.of(columns::SOURCE_LICENSES).list(&page.json, &LICENSES)
                 }
             }
             SourceCommand::Features(selection) => selection.features(context).await,

@@ -9,13 +9,14 @@ use quartermaster_client::types::{
     Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow, days_text, unadjusted_note,
 };
 use quartermaster_client::{Client, Request};
+use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::{name, pointer};
 use serde_json::{Value, json};
 
 use crate::accounting::adjustment::with_reported;
 use crate::accounting::period::PeriodOptions;
 use crate::print::{Field, Kind, Output, format_cell};
-use crate::{Context, Failure, Response, csv, print};
+use crate::{Context, Failure, Response, print};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("to", |arg| {
@@ -116,10 +117,9 @@ impl History {
         say_if_unadjusted(&top.unadjusted_days);
 
         let rows = top.rows(pointer!(UsageTop.rows));
-        out.either(
-            &top.json,
-            || if out.is_csv() { usage_csv(rows, &TOP, &top.unadjusted_days) } else { top_table(&top) },
-        )
+        out.either(&top.json, || {
+            if out.is_csv() { usage_csv(out, rows, &TOP, &top.unadjusted_days) } else { top_table(&top) }
+        })
     }
 
     /// Shows the usage of each day in the period.
@@ -142,7 +142,7 @@ impl History {
 
         out.either(&history.json, || {
             if out.is_csv() {
-                usage_csv(&day_rows(&history), &DAY, &history.unadjusted_days)
+                usage_csv(out.of(columns::USAGE), &day_rows(&history), &DAY, &history.unadjusted_days)
             } else {
                 history_table(&history)
             }
@@ -167,7 +167,7 @@ impl Changes {
         };
         out.either(&changes.json, || {
             if out.is_csv() {
-                return usage_csv(changes.rows(pointer!(UsageChanges.rows)), &CHANGE, &changes.unadjusted_days);
+                return usage_csv(out, changes.rows(pointer!(UsageChanges.rows)), &CHANGE, &changes.unadjusted_days);
             }
             print::grid(&["NAME", "A WEEK BEFORE", "USED"], changes.rows.iter().map(row).collect(), &[1, 2])
         })
@@ -189,7 +189,7 @@ fn say_if_unadjusted(days: &[Date]) {
 
 /// Formats rows as CSV, with a last column that lists all unadjusted days. A flag on each row would not do, because a
 /// day that has only late usage has no row.
-fn usage_csv(rows: &[Value], columns: &[Field], unadjusted_days: &[Date]) -> String {
+fn usage_csv(out: Output, rows: &[Value], columns: &[Field], unadjusted_days: &[Date]) -> String {
     let days = days_text(unadjusted_days);
     let mut rows = rows.to_vec();
     for row in &mut rows {
@@ -198,7 +198,7 @@ fn usage_csv(rows: &[Value], columns: &[Field], unadjusted_days: &[Date]) -> Str
 
     let mut columns = columns.to_vec();
     columns.push(("UNADJUSTED DAYS", pointer!(UsageHistory.unadjusted_days), Kind::Plain));
-    csv::csv(&rows, &columns)
+    out.table(&rows, &columns)
 }
 
 fn top_table(top: &UsageTop) -> String {

@@ -62,7 +62,7 @@ async fn omissions(field: &str) -> Vec<&'static str> {
             page_text.is_none_or(|text| page.contains(text) && !old_page.contains(text)),
             "the pool's page (crates/console/src/screens/pools.rs)",
         ),
-        (export != old_export, "the export (crates/console/src/export.rs)"),
+        (export != old_export, "the export (crates/presentation/src/columns.rs)"),
     ];
     places.into_iter().filter(|(is_shown, _)| !is_shown).map(|(_, place)| place).collect()
 }

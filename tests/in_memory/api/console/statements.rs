@@ -84,10 +84,7 @@ async fn a_pool_page_shows_its_entries_and_the_adjustments_that_it_leaves_out() 
         page.is(200, text);
     }
     let file = desk.get("/ui/export/usage.csv?pool=web&from=2026-11-22&to=2026-11-22").await.text;
-    assert!(
-        file.contains("unadjusted_days") && file.trim_end().trim_end_matches('"').ends_with("2026-11-22"),
-        "{file}"
-    );
+    assert!(file.contains("\"unadjusted_days\",\"closed\"\n") && file.ends_with("\"2026-11-22\",\"true\"\n"), "{file}");
 }
 
 #[tokio::test]

@@ -126,7 +126,7 @@ fn a_response_adds_its_features_to_the_copy_of_a_file_once() {
         let show = || cluster.command("license show").arg("Web logs").run();
         show().succeeds().prints("Expiry accepted by");
         cluster.run("license list").prints_words("EXPIRES GRANTS EXPIRY ACCEPTED BY").prints_words("enterprise admin");
-        cluster.run("license list -o csv").prints(",\"admin\"\n");
+        cluster.run("license list -o csv").prints(",\"admin\",");
         let undo = |name: &str| cluster.command("license accept-expiry --undo").arg(name).run();
         undo("").exits(2).prints("is empty");
         undo("Web logs").succeeds().prints("withdrew");
