@@ -8,7 +8,7 @@ use quartermaster_core::domain::accounting::notice::{self, NoticeKey, NoticeKind
 use quartermaster_core::domain::pool::Pool;
 use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::usage::placement::chosen_pool;
+use quartermaster_core::domain::usage::placement::{chosen_pool, pool_by_pattern};
 use quartermaster_core::projection::slave::host_name::other_pool;
 use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option, with_name};
 
@@ -21,10 +21,11 @@ const MAX_EXAMINED: usize = 50_000;
 
 /// Returns a warning for each slave that a pool lists only by its label or in another spelling.
 pub(in crate::native) fn entry_findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    let listings = Listings::new(state);
     let limit = if state.pools.by_slave.is_empty() { 0 } else { MAX_EXAMINED };
     let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
     active.take(limit).filter_map(move |slave| {
-        let (pool, name) = intended_pool(state, slave)?;
+        let (pool, name) = listings.intended_pool(slave)?;
         let warning = Fact::new(kinds::POOL_ENTRY_UNMATCHED, Topic::Pool).about(&pool.name).also_about(&slave.id);
         Some(warning.worded(move || {
             let entry = pool.members.named.iter().find(|entry| pattern::matches(entry, &name));
@@ -41,12 +42,14 @@ pub(in crate::native) fn entry_findings(state: &State) -> impl Iterator<Item = F
 
 /// Returns a warning for each host that a pool names, but that reports under another id.
 pub(in crate::native) fn host_findings(state: &State) -> impl Iterator<Item = Finding<'_>> {
+    let listings = Listings::new(state);
     notice::all(state).filter(|stored| stored.notice.kind == NoticeKind::HostName).filter_map(move |stored| {
         let NoticeKey { slave, subject: host, .. } = &stored.notice.key;
         let pool = &other_pool(state, slave, host)?.name;
 
         // A slave that has the host name as its label is already listed.
-        if state.slaves.get(slave).is_some_and(|slave| slave.label == *host && intended_pool(state, slave).is_some()) {
+        let labeled = state.slaves.get(slave).filter(|slave| slave.label == *host);
+        if labeled.is_some_and(|slave| listings.intended_pool(slave).is_some()) {
             return None;
         }
 
@@ -62,23 +65,48 @@ pub(in crate::native) fn host_findings(state: &State) -> impl Iterator<Item = Fi
     })
 }
 
-/// If no pool lists a slave, returns the pool that lists its label, or the label in lower case and without a domain. Also
-/// returns the name that matched.
-fn intended_pool<'a>(state: &'a State, slave: &Slave) -> Option<(&'a Pool, String)> {
-    // The empty argument means that no pool is requested, so only the pools' lists of slaves are consulted.
-    if chosen_pool(state, &slave.id, "").is_some() {
-        return None;
+/// The pools' lists of slaves, prepared for looking up many names.
+struct Listings<'a> {
+    state: &'a State,
+    /// The sorted prefixes of the active pools' patterns. None starts with another, so a name can match only the
+    /// closest one before it.
+    prefixes: Vec<&'a str>,
+}
+
+impl<'a> Listings<'a> {
+    fn new(state: &'a State) -> Listings<'a> {
+        let all = state.pools.patterns.within("").map(|prefix| prefix.as_str());
+        let mut prefixes: Vec<&str> = all.filter(|prefix| pool_by_pattern(state, prefix).is_some()).collect();
+        prefixes.dedup_by(|later, earlier| later.starts_with(*earlier));
+        Listings { state, prefixes }
     }
 
-    let short = slave.label.split('.').next().unwrap_or_default().to_ascii_lowercase();
-    for name in [slave.label.as_str(), short.as_str()] {
-        // If a slave has this name as its id, the entry is meant for that one.
-        if let Some(pool) = chosen_pool(state, name, "")
-            && slave.pool != Some(pool.uid)
-            && !state.slaves.contains_key(name)
-        {
-            return Some((pool, name.to_owned()));
-        }
+    /// Returns true if an active pool lists the name or a pattern for it. That is much cheaper than finding the pool.
+    fn has(&self, name: &str) -> bool {
+        let before = &self.prefixes[..self.prefixes.partition_point(|prefix| *prefix <= name)];
+        before.last().is_some_and(|prefix| name.starts_with(prefix))
+            || (self.state.pools.by_slave.contains_key(name) && chosen_pool(self.state, name, "").is_some())
     }
-    None
+
+    /// If no pool lists a slave, returns the pool that lists its label, or the label in lower case and without a domain.
+    /// Also returns the name that matched.
+    fn intended_pool(&self, slave: &Slave) -> Option<(&'a Pool, String)> {
+        if self.has(&slave.id) {
+            return None;
+        }
+
+        let short = slave.label.split('.').next().unwrap_or_default().to_ascii_lowercase();
+        for name in [slave.label.as_str(), short.as_str()] {
+            // If a slave has this name as its id, the entry is meant for that one.
+            if name != slave.id
+                && self.has(name)
+                && let Some(pool) = chosen_pool(self.state, name, "")
+                && slave.pool != Some(pool.uid)
+                && !self.state.slaves.contains_key(name)
+            {
+                return Some((pool, name.to_owned()));
+            }
+        }
+        None
+    }
 }
