@@ -3,6 +3,7 @@
 
 mod adjustments;
 mod attention;
+mod attention_histories;
 mod attention_levels;
 mod attention_metrics;
 mod changes;
