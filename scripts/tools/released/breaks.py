@@ -18,6 +18,10 @@ BREAKS = [
     Break(r"commands: quartermaster (cluster status|user whoami):", "hidden commands `cluster status` and `user whoami`"),
     Break(r"commands: quartermaster bench fleet: .*\.--old-(agents|clients):", "`--old-agents` and `--old-clients`"),
     Break(r"GET /api/v1/attention as admin: old_agents\(", "no longer lists agents of 0.4"),
+    Break(
+        r"GET /api/v1/attention as admin: pool_warning_count\(\)\[0]\.summarizes: [35] became 2$",
+        "counted pools with warnings that `status --all` did not list",
+    ),
 ]
 
 
