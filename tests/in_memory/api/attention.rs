@@ -97,3 +97,15 @@ async fn a_pool_entry_that_matches_only_a_label_or_another_spelling_is_named() {
         assert!(unmatched(&estate).await.is_empty());
     }
 }
+
+#[tokio::test]
+async fn a_short_pattern_matches_names_that_sort_after_a_longer_one() {
+    let estate = Estate::new();
+    for (pool, pattern) in [("short", "w*"), ("long", "web-a*")] {
+        estate.pool(pool, 100, pattern).await;
+    }
+
+    estate.report("web-b1", 5).await;
+    estate.report("WEB-B2", 5).await;
+    assert_eq!(unmatched(&estate).await, ["pool short lists w*, which matches only another spelling of slave WEB-B2"]);
+}
