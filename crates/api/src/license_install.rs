@@ -55,9 +55,7 @@ impl Call {
         if let Some(terms) = license.program() {
             let site = self.cx.site();
             if !site.is_some_and(|site| terms.sites.contains(&site)) {
-                return Err(
-                    LicenseError::OtherSite { site: site.map_or("none".to_owned(), |site| hex::encode(site)) }.into()
-                );
+                return Err(LicenseError::OtherSite { site: site.map_or("none".to_owned(), hex::encode) }.into());
             }
         }
         Ok(license)

@@ -2,14 +2,13 @@
 
 use quartermaster_core::domain::state::{FINALIZE_AFTER, OLDEST_SERVED_RULES};
 use quartermaster_types::api::{Cluster, Member, Timestamp};
-use quartermaster_types::duration::millis;
+use quartermaster_types::duration::{DAY_MS, millis};
 
 use super::attention::fact;
 use super::{Advice, Finding, is_up, kinds};
 
 /// An upgrade is overdue once any member has run the new release for this many days.
 const OVERDUE_DAYS: u64 = 30;
-const DAY_MS: u64 = 86_400_000;
 const FINALIZE: &str = "quartermaster cluster upgrade --finalize";
 
 /// The next step for a member that [`awaits_rules`].

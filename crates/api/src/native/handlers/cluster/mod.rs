@@ -190,7 +190,7 @@ pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
     schema::Cluster {
         cluster_id: state.cluster_id.to_string(),
         name: state.cluster_name.to_string(),
-        site: cx.site().map(|site| hex::encode(site)),
+        site: cx.site().map(hex::encode),
         node: status.node,
         leader: status.leader,
         quorum_lost_ms: status.quorum_lost.map(|lost| u64::try_from(lost.as_millis()).unwrap_or(u64::MAX)),
@@ -262,7 +262,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         holds_upgrade: report.holds_upgrade,
         certificates_end: (report.certificates.end > 0)
             .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
-        certificates_site: report.certificates.site.map(|site| hex::encode(site)),
+        certificates_site: report.certificates.site.map(hex::encode),
         trusted_sites: report.certificates.trusted_sites.iter().map(hex::encode).collect(),
         certificates_error: report.certificates.error.clone(),
         clock_ahead_ms: member.clock_ahead_ms,

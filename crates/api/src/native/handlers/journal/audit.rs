@@ -47,7 +47,7 @@ pub(in crate::native) async fn chain(call: &mut Call) -> Result {
     call.view = None;
     let _guard = call.cx.audit_scan_lock.lock().await;
     let chain = call.cx.replica.fold_audit(seq, Chain::default(), |chain, stored| chain.add(stored).map(drop)).await?;
-    let digest = call.cx.replica.digest_at(seq).await?.map(|digest| hex::encode(digest));
+    let digest = call.cx.replica.digest_at(seq).await?.map(hex::encode);
     Ok(Response::ok(&schema::JournalChain {
         cluster_id: cluster.to_string(),
         seq,
