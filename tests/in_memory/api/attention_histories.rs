@@ -99,6 +99,13 @@ async fn the_total_of_each_kind_is_independent_of_per_kind() {
             for per_kind in [1, 2, 5] {
                 let items = site.items(&format!("?per_kind={per_kind}")).await;
                 assert_eq!(totals(&items), expected, "seed {seed}, half day {half_day}, per_kind={per_kind}");
+
+                // A summary that refers to the messages must name their category.
+                for item in items.iter().filter(|item| item.remedy == Some(Remedy::ListMessages)) {
+                    let category = item.target.as_deref().expect("a category");
+                    let messages = site.estate.get(&format!("messages?category={category}")).await;
+                    assert!(messages["items"].as_array().map(|all| all.len() as u64) >= item.summarizes, "{item:?}");
+                }
                 summarized.extend(items.into_iter().filter(|item| item.summarizes.is_some()).map(|item| item.kind));
             }
 
