@@ -145,3 +145,27 @@ async fn no_item_advises_a_change_of_a_fixed_pool() {
         assert!(seen.contains(expected) || is_seed_count_chosen(), "no history has {expected} for the fixed pool");
     }
 }
+
+#[tokio::test]
+async fn following_the_advice_for_a_free_license_leads_to_an_end() {
+    let mut site = Site::new(1).await;
+    site.estate.ask(200, "POST groups/Free/activate", json!({})).await;
+    for id in std::mem::take(&mut site.licenses) {
+        site.estate.ask(204, &format!("DELETE licenses/{id}"), json!({})).await;
+    }
+    site.estate.report("slave-0", 2 * QUOTA).await;
+
+    // The pool and its stack are both over their quota.
+    let steps = async |site: &Site| {
+        let overages = site.items("").await.into_iter().filter(|item| item.kind.ends_with("_over_quota"));
+        overages.map(|item| item.next_step).collect::<Vec<_>>()
+    };
+    assert_eq!(steps(&site).await, ["check the top consumers, or add a license"; 2]);
+
+    site.install(license("bought", 1 << 30));
+    assert_eq!(steps(&site).await, ["activate license group Enterprise, whose 1 GB a day are not in use"; 2]);
+
+    site.estate.ask(200, "POST groups/Enterprise/activate", json!({})).await;
+    let wait = "wait; new usage counts against license group Enterprise, but earlier usage stays here";
+    assert_eq!(steps(&site).await, [wait; 2]);
+}

@@ -74,15 +74,15 @@ fn advice(state: &State, cause: &Cause<'_>) -> Advice {
     let corrected = "a correction avoids the warning, unless more usage arrives; this item ends at midnight";
     match *cause {
         Cause::StackOver(_) if is_corrected(state, cause) => Advice::new(corrected, &top_consumers(None, None)),
-        Cause::StackOver(_) => more_volume(state, None, Need::OverToday),
+        Cause::StackOver(stack) => more_volume(state, Topic::Stack, &stack.id, Need::OverToday),
         Cause::PoolOver { pool, .. } if is_corrected(state, cause) => {
             Advice::new(corrected, &top_consumers(Some(pool), None))
         }
-        Cause::PoolOver { pool, .. } => more_volume(state, Some(pool), Need::OverToday),
-        Cause::Warnings { pool, .. } => more_volume(state, Some(pool), Need::Warnings),
-        Cause::Warned(history, day) => more_volume(state, state.pools.by_name.get(&history.name), Need::OverOn(day)),
-        Cause::Violating { pool, end, .. } => more_volume(state, Some(pool), Need::Violation(end)),
-        Cause::GateClosed(pool) => more_volume(state, Some(pool), Need::GateClosed),
+        Cause::PoolOver { pool, .. } => more_volume(state, Topic::Pool, &pool.name, Need::OverToday),
+        Cause::Warnings { pool, .. } => more_volume(state, Topic::Pool, &pool.name, Need::Warnings),
+        Cause::Warned(history, day) => more_volume(state, Topic::Pool, &history.name, Need::OverOn(day)),
+        Cause::Violating { pool, end, .. } => more_volume(state, Topic::Pool, &pool.name, Need::Violation(end)),
+        Cause::GateClosed(pool) => more_volume(state, Topic::Pool, &pool.name, Need::GateClosed),
         Cause::Expiring(license, ..) => renewal_advice(state, license, "install a renewal", " --dry-run"),
         Cause::Expired(license, _) => renewal_advice(state, license, "install a renewal, or remove the license", ""),
         Cause::Exceeded(ref excess) => limit_advice(state, excess.allowance).offer(Remedy::InstallLicense, ""),

@@ -54,8 +54,8 @@ fn advice(state: &State, prediction: &Item<'_>) -> Advice {
     let name = prediction.name;
     let sessions = format!("seat sessions {}", option("--type", name));
     match prediction.basis {
-        Basis::Stack(_) | Basis::License(_) => more_volume(state, None, Need::RunsOut),
-        Basis::Pool(_) | Basis::Warnings { .. } => more_volume(state, state.pools.by_name.get(name), Need::RunsOut),
+        Basis::Stack(_) | Basis::License(_) => more_volume(state, Topic::Stack, name, Need::RunsOut),
+        Basis::Pool(_) | Basis::Warnings { .. } => more_volume(state, Topic::Pool, name, Need::RunsOut),
         Basis::NoSeats { idle: Some(seats), .. } => idle::advice(name, seats),
         Basis::NoSeats { idle: None, .. } => {
             Advice::new("release an unused seat, or buy more seats", &sessions).offer(Remedy::ReleaseSeat, name)

@@ -63,7 +63,7 @@ impl<'a> Subject<'a> {
         Fact { day: Some(day.into()), ..Fact::new(kind, topic).about(name) }.worded(move || {
             let advice = match self.step_if_resolved() {
                 Some(step) => Advice::new(step, &top_consumers(pool, Some(day))),
-                None => more_volume(state, pool, Need::OverOn(day)),
+                None => more_volume(state, topic, name, Need::OverOn(day)),
             };
             let amounts = used_of(usage.used_bytes, usage.quota_bytes);
             (format!("{topic} {name} was over its quota on {day}: {amounts}"), advice)

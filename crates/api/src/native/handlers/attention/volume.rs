@@ -7,7 +7,7 @@ use quartermaster_core::domain::time::Day;
 use quartermaster_presentation::health::{Advice, option, with_name};
 use quartermaster_types::quantity::exact;
 
-use crate::native::schema::Remedy;
+use crate::native::schema::{Remedy, Topic};
 
 /// The reason why more volume is needed.
 #[derive(Clone, Copy)]
@@ -21,9 +21,20 @@ pub(super) enum Need {
     Violation(Option<Day>),
 }
 
-/// Advises to raise the pool's quota, to activate a license group, or to install a license. Without a pool, the advice
-/// is for a stack.
-pub(super) fn more_volume(state: &State, pool: Option<&Pool>, need: Need) -> Advice {
+/// Advises to raise the quota, to activate a license group, or to install a license. `name` is that of a pool or a stack,
+/// depending on the `topic`.
+pub(super) fn more_volume(state: &State, topic: Topic, name: &str, need: Need) -> Advice {
+    let pool = if topic == Topic::Pool { state.pools.by_name.get(name) } else { None };
+    let stack = state.licensing.stacks.get(pool.map_or(name, |pool| &pool.stack));
+
+    // Usage stays in its stack, so no other license changes what a free or trial license has counted.
+    let active_group = &state.licensing.active_group;
+    let fixed_group = stack.map(|stack| &stack.group).filter(|group| *group != POOLABLE_GROUP);
+    if fixed_group.is_some_and(|group| group != active_group) && !matches!(need, Need::Violation(_)) {
+        let step = format!("wait; new usage counts against license group {active_group}, but earlier usage stays here");
+        return Advice::new(&step, "");
+    }
+
     // A stack gets its volume only from licenses, and so does the fixed pool of a free or trial license.
     let can_raise = pool.is_some_and(|pool| !pool.fixed);
     if !can_raise && let Some(unused) = inactive_volume(state) {
@@ -31,7 +42,6 @@ pub(super) fn more_volume(state: &State, pool: Option<&Pool>, need: Need) -> Adv
         return Advice::new(&step, &format!("group activate {POOLABLE_GROUP}"));
     }
 
-    let name = pool.map_or("", |pool| &pool.name);
     let (remedy, target, get_more, getting_more) = if can_raise {
         (Remedy::RaiseQuota, name, "raise the quota", "raising the quota")
     } else {
@@ -41,6 +51,7 @@ pub(super) fn more_volume(state: &State, pool: Option<&Pool>, need: Need) -> Adv
     let step = match (need, pool) {
         (Need::RunsOut, None) => "see which pool uses the most".to_owned(),
         (Need::RunsOut, Some(_)) => format!("check top consumers or {get_more}"),
+        (Need::OverToday, _) if fixed_group.is_some() => format!("check the top consumers, or {get_more}"),
         (Need::OverToday, None) => {
             format!("see which pool used the most; {getting_more} before midnight avoids the warning")
         }
