@@ -28,13 +28,18 @@ pub fn next_upgrade_step(cluster: &Cluster, time: impl Fn(Timestamp) -> String) 
         Some(names.collect::<Vec<_>>().join(", ")).filter(|names| !names.is_empty())
     };
     if let Some(outdated) = names(&|member| member.newest_rules.is_some() && member.newest_rules < newest) {
-        return Some(format!("upgrade the remaining nodes: {outdated}"));
+        let is_waiting = cluster.members.iter().any(|member| awaits_rules(cluster, member).is_some());
+        let how = if is_waiting { format!(". To do so, {UPGRADE_ALL}") } else { String::new() };
+        return Some(format!("upgrade the remaining nodes: {outdated}{how}"));
+    }
+    if let Some(holding) = names(&|member| member.holds_upgrade) {
+        return Some(format!(
+            "hold_upgrade is set on {holding}, so a rollback remains possible. To end that, remove the setting and \
+            restart, or run {FINALIZE}"
+        ));
     }
     if let Some(down) = names(&|member| !is_up(member)) {
         return Some(format!("start or remove the nodes that are down: {down}"));
-    }
-    if let Some(holding) = names(&|member| member.holds_upgrade) {
-        return Some(format!("hold_upgrade is set on {holding}; remove it and restart, or run {FINALIZE}"));
     }
 
     // The member that was upgraded last decides. Nodes of the previous release do not count their time.
@@ -124,5 +129,8 @@ mod tests {
         let found = |rules| problems(&cluster(rules, [upgraded(1, 0), old(2, rules)]), |time| time.to_string());
         assert_eq!(found(15), ["node n1 accepts no writes before rules version 16 is active"]);
         assert_eq!(found(16), [""; 0]);
+
+        let says_to_stop = |rules| listed(rules, [upgraded(1, 0), old(2, rules)]).unwrap().1.contains("stop all nodes");
+        assert_eq!([says_to_stop(15), says_to_stop(16)], [true, false]);
     }
 }

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::members::system;
 use crate::node::handle::member_statuses;
+use crate::node::report;
 use crate::node::shared::Shared;
 use crate::node::start::ATTEMPT_TIMEOUT;
 use crate::types::SubmitWhen;
@@ -28,24 +29,28 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Adopts newer rules whenever they are due. Returns once this node's newest rules are active.
 pub(crate) async fn run(shared: &Shared) {
+    let mut logged = None;
     while shared.is_upgrading() {
         sleep(POLL_INTERVAL).await;
         adopt_due_rules(shared).await;
+
+        let refusal = check_served(shared, shared.published.newest().state.rules).err();
+        if refusal != logged
+            && let Some(error) = &refusal
+        {
+            tracing::error!("{error}");
+        }
+        logged = refusal;
     }
 }
 
 /// Makes one attempt to adopt the rules that are due, if any.
 pub(crate) async fn adopt_due_rules(shared: &Shared) {
-    let current = shared.published.newest().state.rules;
-    let oldest = shared.oldest_served_rules();
-    let due = if current < oldest {
-        can_adopt(&members(shared), oldest).then_some(oldest)
-    } else if shared.leads() {
-        proven_rules(&members(shared))
-    } else {
-        None
-    };
-    let Some(rules) = due.filter(|&rules| rules > current) else { return };
+    // The cached reports are only good enough to rule an adoption out.
+    if due_rules(shared, &members(shared)).is_none() {
+        return;
+    }
+    let Some(rules) = due_rules(shared, &polled_members(shared).await) else { return };
 
     let command = Command::UpgradeRules { rules };
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
@@ -53,6 +58,15 @@ pub(crate) async fn adopt_due_rules(shared: &Shared) {
         Ok(_) => tracing::warn!(%rules, "the cluster has adopted a newer rules version"),
         Err(error) => tracing::debug!(%rules, %error, "cannot adopt a newer rules version yet"),
     }
+}
+
+fn due_rules(shared: &Shared, members: &[MemberStatus]) -> Option<Rules> {
+    let current = shared.published.newest().state.rules;
+    let oldest = shared.oldest_served_rules();
+    if current < oldest {
+        return can_adopt(members, oldest).then_some(oldest);
+    }
+    proven_rules(members).filter(|&rules| rules > current && shared.leads())
 }
 
 /// Refuses a client's write while the cluster's `rules` are older than those that this node serves under.
@@ -84,6 +98,20 @@ pub(crate) fn check_served(shared: &Shared, rules: Rules) -> Result<(), Unavaila
 
 fn members(shared: &Shared) -> Vec<MemberStatus> {
     member_statuses(shared, None, shared.published.newest().state.heads.seq)
+}
+
+/// Returns the members as they describe themselves now. One that does not respond is not [recent](MemberStatus::is_recent).
+///
+/// An adoption cannot be undone, and a member may have been rolled back since its last report.
+pub(crate) async fn polled_members(shared: &Shared) -> Vec<MemberStatus> {
+    let responders = report::poll_once(shared).await;
+    let mut members = members(shared);
+    for member in &mut members {
+        if member.id != shared.node && !responders.contains(&member.id) {
+            member.last_contact_ms = None;
+        }
+    }
+    members
 }
 
 /// Returns true if all members that are up support `rules`, and they are a majority of the voters.

@@ -12,12 +12,14 @@ use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::engine::record::StoredRecord;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::in_memory::InMemory;
 use super::stats;
+use crate::cluster::upgrade;
 use crate::peers::messages::MembersCall;
 use crate::store::{Damage, ScrubProgress};
 use crate::{
@@ -110,6 +112,18 @@ impl Replica {
             Replica::InMemory(in_memory) => in_memory.status(),
             Replica::Cluster(cluster) => cluster.status(),
         }
+    }
+
+    /// Returns the newest rules version that all members support, after asking each of them.
+    ///
+    /// # Errors
+    /// See [`Status::newest_common_rules`].
+    pub async fn newest_common_rules(&self, current: Rules) -> Result<Rules, Unavailable> {
+        let mut status = self.status();
+        if let Replica::Cluster(cluster) = self {
+            status.members = upgrade::polled_members(cluster.shared()?).await;
+        }
+        status.newest_common_rules(current)
     }
 
     /// Returns journal records in order. If there are none yet, waits up to `wait` for the first one.

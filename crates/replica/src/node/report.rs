@@ -84,20 +84,26 @@ pub(super) async fn measure_disk(shared: Arc<Shared>) {
 /// Keeps [`Shared::peer_reports`] up to date, and compares the digests of the peers' states with this node's.
 pub(super) async fn poll_peers(shared: Arc<Shared>) {
     loop {
-        let members = Arc::clone(&shared.published.newest().membership);
-        let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
-        shared.peer_reports.begin_poll(&nodes);
-        shared.state_digests.keep(|node| nodes.contains(&node));
-
-        join_all(nodes.into_iter().map(|node| poll_peer(&shared, node))).await;
+        poll_once(&shared).await;
         sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn poll_peer(shared: &Shared, node: u64) {
+/// Asks every peer for its report, and returns those that have responded.
+pub(crate) async fn poll_once(shared: &Shared) -> Vec<u64> {
+    let members = Arc::clone(&shared.published.newest().membership);
+    let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
+    shared.peer_reports.begin_poll(&nodes);
+    shared.state_digests.keep(|node| nodes.contains(&node));
+
+    join_all(nodes.into_iter().map(|node| poll_peer(shared, node))).await.into_iter().flatten().collect()
+}
+
+async fn poll_peer(shared: &Shared, node: u64) -> Option<u64> {
     let own_seq = shared.published.newest().state.heads.seq;
-    let Some(report) = shared.peers.report(node, Instant::now() + POLL_INTERVAL).await else { return };
+    let report = shared.peers.report(node, Instant::now() + POLL_INTERVAL).await?;
 
     shared.state_digests.compare(node, &report.status.states);
     shared.peer_reports.update(node, report, shared.node, own_seq);
+    Some(node)
 }

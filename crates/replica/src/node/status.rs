@@ -63,7 +63,7 @@ impl Status {
                 (Some(version), Some(rules)) if member.is_recent() => (version, rules),
                 _ => {
                     return Err(Unavailable::Membership(format!(
-                        "node {name} has not responded recently: bring it back or remove it"
+                        "node {name} is not responding: bring it back or remove it"
                     )));
                 }
             };

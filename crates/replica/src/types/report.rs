@@ -85,6 +85,7 @@ impl NodeReport {
             version: self.version.clone(),
             newest_rules: self.newest_rules,
             running_time: self.running_time,
+            holds_upgrade: self.holds_upgrade,
             certificates: CertificateStatus { end: self.certificates.end, ..CertificateStatus::default() },
             status: self.status.clone(),
             disk: self.disk,

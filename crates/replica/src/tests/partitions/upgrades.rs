@@ -120,7 +120,6 @@ fn an_upgrade_waits_for_a_member_that_is_old_down_holding_or_new() {
         install(testbed, &[3], Release { holds_upgrade: true, ..NEW }).await;
         pass(2 * DAY).await;
         testbed.end(learner, Ending::Kill);
-        sleep(SETTLED).await;
         install(testbed, &[3], NEW).await;
         assert_rules(testbed, OLDEST_SERVED_RULES);
 
@@ -142,5 +141,21 @@ fn a_second_attempt_after_a_rollback_gets_another_week() {
         assert_rules(testbed, OLDEST_SERVED_RULES);
         pass(DAY).await;
         assert_rules(testbed, NEWEST_RULES);
+    });
+}
+
+#[test]
+fn finalizing_by_hand_does_not_rely_on_a_report_from_before_a_rollback() {
+    cluster_of(PREVIOUS).check(async |testbed| {
+        install(testbed, &[1, 2, 3], Release { holds_upgrade: true, ..NEW }).await;
+        let asked = testbed.machine(1);
+        let common = || asked.process.run(Box::pin(asked.node.replica.newest_common_rules(OLDEST_SERVED_RULES)));
+        assert_eq!(common().await, Ok(NEWEST_RULES));
+
+        testbed.end(2, Ending::Kill);
+        assert!(matches!(common().await, Err(Unavailable::Membership(text)) if text.contains("n2 is not responding")));
+
+        install(testbed, &[2], PREVIOUS).await;
+        assert!(matches!(common().await, Err(Unavailable::NeedsUpgrade(text)) if text.contains("node n2 runs")));
     });
 }

@@ -152,7 +152,7 @@ fn check_remaining_quorum(members: &[MemberStatus], node: u64) -> Result<()> {
 pub(in crate::native) async fn upgrade_rules(call: &mut Call) -> Result {
     call.no_body().await?;
     let current = call.view().state.rules;
-    let newest = call.cx.replica.status().newest_common_rules(current)?;
+    let newest = call.cx.replica.newest_common_rules(current).await?;
     let reply = call.submit(Command::UpgradeRules { rules: newest }, b"").await?;
     Ok(Response::ok(&cluster(&call.cx, &reply.view.state)))
 }
