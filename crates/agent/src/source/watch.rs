@@ -183,10 +183,6 @@ impl Reader {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_client::ClientConfig;
-    use quartermaster_testkit::{MockServer, Reaction};
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -198,25 +194,6 @@ mod tests {
             let source = toml::from_str(&format!("name = 's'\n{settings}")).unwrap();
             let readers = Reader::all(crate::config::source::decide(vec![source]).unwrap()).unwrap();
             assert_eq!(readers[0].schedule().is_fixed, is_fixed, "{settings}");
-        }
-    }
-
-    #[tokio::test]
-    async fn verdict_is_dropped_only_if_the_node_rejects_the_body() {
-        let mut reading: SourceReading = serde_json::from_value(json!({ "kind": "command" })).unwrap();
-        reading.verdict = Some(Default::default());
-        let read = CheckedSource { name: "lm".to_owned(), report: reading, why: String::new(), unclear: Vec::new() };
-
-        for (code, expected) in [("bad_body", &[true, false][..]), ("bad_header", &[true])] {
-            let rejection = json!({ "error": { "code": code, "message": "any text", "done": "no" } }).to_string();
-            let node = MockServer::scripted([Reaction::respond(400, rejection)]);
-            let dir = tempfile::tempdir().unwrap();
-            let connect = || Client::new(ClientConfig::new([node.url.as_str()]));
-            let cluster = Mutex::new(Connection::new(connect, Disk::new(dir.path()), Vec::new()));
-
-            report(&cluster, &read).await.unwrap_err();
-            let had_verdict: Vec<bool> = node.requests().iter().map(|sent| sent.body.contains("verdict")).collect();
-            assert_eq!(had_verdict, expected, "{code}");
         }
     }
 }

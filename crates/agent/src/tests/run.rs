@@ -10,10 +10,13 @@ use flate2::write::GzEncoder;
 use parking_lot::Mutex;
 use quartermaster_client::{Client, ClientConfig, Report};
 use quartermaster_testkit::{MockRequest, MockServer, Reaction, Response, wait_for_async};
+use quartermaster_types::api::Timestamp;
 use serde::Deserialize;
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::config::{AgentSettings, WatchSettings};
+use crate::machine::now_ms;
 use crate::scan::archives::Limits;
 use crate::tests::fixture::{Counted, bytes, text};
 use crate::{Agent, AgentError};
@@ -52,8 +55,15 @@ impl Node {
 }
 
 fn respond(request: &MockRequest, cluster: &Mutex<Counted>) -> Reaction {
+    if request.line().starts_with("POST /api/v1/headroom") {
+        let now = Timestamp::from_millis(now_ms());
+        let headroom = json!({
+            "now": now, "day": now.0.date_naive(), "day_ends": now, "pools": {}, "slaves": {}, "patterns": {}, "denied": [],
+        });
+        return Reaction::respond(200, headroom.to_string());
+    }
+    // The agent does not depend on its other requests.
     if !request.line().starts_with("POST /api/v1/usage") {
-        // This is how a release responds that lacks the routes for headroom, notices and identities.
         return Reaction::respond(404, r#"{"error":{"code":"unknown_path","done":"no"}}"#);
     }
 
