@@ -26,6 +26,8 @@ pub(crate) struct Prometheus {
     words: BTreeSet<String>,
     /// The time and the samples of each scrape since the last check.
     scrapes: Vec<(u64, BTreeMap<String, f64>)>,
+    /// The text of the latest scrape, which also has the metrics that no rule reads.
+    latest: String,
 }
 
 impl Prometheus {
@@ -34,7 +36,7 @@ impl Prometheus {
         let server = ServerState::new(cluster.context.clone(), Some(recorder), Limits::default());
         let rules = std::fs::read_to_string(RULES).expect("the rules exist");
         let words = rules.split(|letter: char| !letter.is_alphanumeric() && letter != '_').map(str::to_owned).collect();
-        Prometheus { server, words, scrapes: Vec::new() }
+        Prometheus { server, words, scrapes: Vec::new(), latest: String::new() }
     }
 
     pub(crate) async fn scrape(&mut self, now_ms: u64) {
@@ -42,10 +44,11 @@ impl Prometheus {
         let (head, _) = Head::of(raw, Ipv4Addr::LOCALHOST.into(), Instant::now() + Duration::from_mins(5));
         let Content::Whole(body) = metrics_endpoint::serve(&self.server, &head).await.body else { panic!("a stream") };
 
+        self.latest = String::from_utf8_lossy(&body).into_owned();
         let mut samples = BTreeMap::new();
         // A cluster in memory has no disk to measure.
         let machine = ["up 1", "quartermaster_data_dir_free_bytes 9e10", "quartermaster_data_dir_total_bytes 1e11"];
-        for line in String::from_utf8_lossy(&body).lines().chain(machine) {
+        for line in self.latest.lines().chain(machine) {
             let Some((series, value)) = line.rsplit_once(' ') else { continue };
             let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
             // The histograms measure real time, and so the load of the machine that runs the test.
@@ -58,8 +61,10 @@ impl Prometheus {
 
     /// Returns the sum of the series that contain this text, in the latest scrape.
     pub(crate) fn latest(&self, text: &str) -> f64 {
-        let (_, samples) = self.scrapes.last().expect("there was a scrape");
-        samples.iter().filter(|(series, _)| series.contains(text)).map(|(_, value)| value).sum()
+        let samples =
+            self.latest.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
+        let matching = samples.filter(|(series, _)| series.contains(text));
+        matching.map(|(_, value)| value.parse::<f64>().expect("a number")).sum()
     }
 
     /// Compares the alerts that were in one of these states since the last check with `expected`, whose entries are an
