@@ -90,7 +90,7 @@ fn a_session_names_its_host_and_program_but_no_arguments() {
     let without_program = client.strip_suffix(" (sleep)").expect("names the program");
     let list = |format| cluster.run(&format!("seat sessions -o {format}")).stdout();
     assert!(list("table").contains("WORKERS  HELD FOR  SINCE") && list("table").contains(&client), "{}", list("table"));
-    assert!(list("csv").contains("workers,since,ends,held_ms\n"), "{}", list("csv"));
+    assert!(list("csv").contains("workers,since,ends,held_ms,"), "{}", list("csv"));
     cluster.command("seat release").arg(without_program).run().succeeds();
     sessions(&cluster, 0);
     job.signal(Signal::TERM);
