@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::health::kinds;
-use quartermaster_types::{duration, quantity, text};
+use quartermaster_types::{duration, text};
 
 use crate::print;
 
@@ -27,15 +27,6 @@ pub(crate) fn warn(message: &str) {
 pub fn parse_duration(text: &str) -> Result<Duration, duration::DurationError> {
     let parsed = duration::parse(text)?;
     if let Some(warning) = duration::missing_unit_warning(text) {
-        warn(&warning);
-    }
-    Ok(parsed)
-}
-
-/// Parses the size in a command-line option, and warns if its unit seems to be missing.
-pub(crate) fn parse_size(text: &str) -> Result<u64, quantity::QuantityError> {
-    let parsed = quantity::bytes(text)?;
-    if let Some(warning) = quantity::missing_unit_warning(text) {
         warn(&warning);
     }
     Ok(parsed)

@@ -127,7 +127,7 @@ impl Unit {
         match self {
             Unit::Zone => Ok(text.into()),
             Unit::Count => quantity::count::<u32>(text).map(Value::from).map_err(|error| error.to_string()),
-            Unit::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
+            Unit::Bytes => quantity::typed_bytes(text).map(Value::from).map_err(|error| error.to_string()),
             Unit::Interval if text.trim() == "0" => Ok(0.into()),
             Unit::Duration | Unit::Interval => {
                 duration::parse(text).map(|span| duration::millis(span).into()).map_err(|error| error.to_string())

@@ -52,6 +52,9 @@ pub enum QuantityError {
     /// The size does not fit in 64 bits.
     #[error("size `{0}` is too large")]
     TooLarge(String),
+    /// The size has no unit, and is too small to be meant as bytes.
+    #[error("the unit is missing; write {0}B, {0}MB or {0}GB")]
+    MissingUnit(u64),
 }
 
 /// An error from parsing a count.
@@ -77,11 +80,15 @@ pub fn count<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T, CountErro
     text.parse().map_err(CountError::Malformed)
 }
 
-/// Returns a warning if `text` has no unit, and is so small that it was probably not meant as bytes.
-#[must_use]
-pub fn missing_unit_warning(text: &str) -> Option<String> {
-    let number = count::<u64>(text).ok().filter(|number| (1..MIN_PLAUSIBLE_BYTES).contains(number))?;
-    Some(format!("{number} has no unit and is read as bytes; write {number}B, {number}MB or {number}GB"))
+/// Like [`bytes`], for a quota or a limit that a person has typed.
+///
+/// # Errors
+/// Also fails if `text` has no unit, and is so small that it was probably not meant as bytes.
+pub fn typed_bytes(text: &str) -> Result<u64, QuantityError> {
+    match count(text) {
+        Ok(number @ 1..MIN_PLAUSIBLE_BYTES) => Err(QuantityError::MissingUnit(number)),
+        Ok(_) | Err(_) => bytes(text),
+    }
 }
 
 /// Parses a size in bytes. Fractions of a byte are rounded up, so that parsing and formatting the output of [`human`]

@@ -38,7 +38,7 @@ class Site:
         self.cluster = stack.enter_context(start_cluster(work, clock=self.clock))
         self.cluster.install_licenses(LARGE_LICENSE)
         for team in TEAMS:
-            self.cluster.command("pool", "create", team, "--quota", quota, "--slave", f"{team}@*")
+            self.cluster.command("pool", "create", team, "--quota", f"{quota}B", "--slave", f"{team}@*")
         self.cluster.command("user", "create", "shippers", "--role", "reporter", "--new-password-file", work / "admin.password")
         self.pipelines = [Pipeline(work, self.cluster, f"host{number}", self.clock) for number in range(3)]
         for pipeline in self.pipelines:
@@ -148,7 +148,7 @@ def reopen_with_the_cluster(site: Site) -> None:
 
 
 def reopen_without_the_cluster(site: Site) -> None:
-    site.cluster.command("pool", "edit", "web", "--quota", 100_000)
+    site.cluster.command("pool", "edit", "web", "--quota", "100000B")
     site.send(web=50, shop=5)
     wait_until("web is closed again", lambda: site.routes("web") == ["archive"] * 3, GATE_SECONDS, interval=0.25)
     site.check_usage()

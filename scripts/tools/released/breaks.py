@@ -22,6 +22,7 @@ BREAKS = [
         r"GET /api/v1/attention as admin: pool_warning_count\(\)\[0]\.summarizes: [35] became 2$",
         "counted pools with warnings that `status --all` did not list",
     ),
+    Break(r"exit code of quartermaster pool create \w+ --quota 1 ", "a quota or a size below 1 MB without a unit"),
 ]
 
 

@@ -125,7 +125,7 @@ def main() -> None:
         cluster.install_licenses(LARGE_LICENSE)
         for team in TEAMS:
             cluster.command("user-group", "put", team)
-            cluster.command("pool", "create", team, "--quota", QUOTA, "--slave", f"{team}@*", "--owner", team)
+            cluster.command("pool", "create", team, "--quota", f"{QUOTA}B", "--slave", f"{team}@*", "--owner", team)
 
         exporter, webhook = Exporter(names), stack.enter_context(mock_server(lambda _: 200))
         prometheus = start_monitoring(work, node.metrics_port, webhook.url, stack)

@@ -121,7 +121,7 @@ def check_counting(cluster: Cluster[Any], pipeline: Pipeline, pauses: int) -> No
 
 def check_gate(cluster: Cluster[Any], pipeline: Pipeline) -> None:
     pool = f"web-{pipeline.name}"
-    cluster.command("pool", "edit", pool, "--quota", pipeline.size("store", "web"))
+    cluster.command("pool", "edit", pool, "--quota", f"{pipeline.size('store', 'web')}B")
     wait_until("the pool is closed", lambda: get(cluster, f"pools/{pool}")["gate"].get("state") == "closed", interval=1)
     wait_until("web is diverted", lambda: pipeline.route("web") == "archive", interval=1)
     expect_equal(pipeline.route("shop"), "store", "the route of shop")

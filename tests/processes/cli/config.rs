@@ -230,13 +230,14 @@ fn a_bad_file_is_refused_with_its_line_before_anything_changes() {
     for (rest, line, words) in [
         ("[pools.web]\nqouta = '1GB'", 3, "unknown field `qouta`"),
         ("[pools.web]\nquota = '1,5GB'", 3, "expected a size"),
+        ("[pools.web]\nquota = 10", 3, "write 10B, 10MB or 10GB"),
         ("[pools.web]\nslaves = []", 2, "needs a quota"),
         ("[pools.web]\nquota = '101GB'", 3, "101 GB, but the stack's quota is 100 GB"),
         ("[pools.web]\nquota = 'MAX'", 3, "also has a quota of MAX"),
-        ("[pools.web]\nquota = 1\nstack = 'gold'", 4, "no license provides a stack"),
-        ("[pools.'a/b']\nquota = 1", 2, "a/b"),
+        ("[pools.web]\nquota = '1B'\nstack = 'gold'", 4, "no license provides a stack"),
+        ("[pools.'a/b']\nquota = '1B'", 2, "a/b"),
         (
-            "[pools.a]\nquota = 1\nslaves = ['s']\n[pools.b]\nquota = 1\nslaves = [\n't',\n's']",
+            "[pools.a]\nquota = '1B'\nslaves = ['s']\n[pools.b]\nquota = '1B'\nslaves = [\n't',\n's']",
             9,
             "pool a also lists s",
         ),

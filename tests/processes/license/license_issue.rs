@@ -190,7 +190,7 @@ fn likely_mistakes_are_explained() {
 
     run("--seats sim=+2").exits(2).prints_to_stderr("without a sign");
     run("--quota 10GB").succeeds().prints_to_stderr("pool web drops from 40 GB to 10 GB");
-    run("--quota 200").succeeds().prints_to_stderr("200 has no unit");
+    run("--quota 200").exits(2).prints_to_stderr("write 200B, 200MB or 200GB");
 
     let key = cluster.path("home").join(KEY);
     run(&format!("--quota 1GB --key {}.pub", key.display())).exits(2).prints_to_stderr("needs the private key");

@@ -65,7 +65,7 @@ fn read(cluster: &Cluster, name: &str) -> String {
 fn a_team_that_uses_up_its_quota_is_closed_until_the_quota_is_raised() {
     let (mut cluster, shipper) = (Cluster::licensed(1), Shipper::start());
     for team in ["web", "shop"] {
-        cluster.run(&format!("pool create {team} --quota 1000 --slave {team}@*")).succeeds();
+        cluster.run(&format!("pool create {team} --quota 1000B --slave {team}@*")).succeeds();
     }
     let [file, changes] = ["teams.csv", "changes"].map(|name| cluster.path(name));
     // The command fails on its first run.
@@ -120,7 +120,7 @@ fn an_agent_that_only_watches_files_says_that_its_pool_is_over() {
 #[test]
 fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
     let (cluster, shipper) = (Cluster::licensed(1), Shipper::start());
-    cluster.run("pool create web --quota 1000 --slave web@* --warn-only").succeeds().does_not_print("version 0.4");
+    cluster.run("pool create web --quota 1000B --slave web@* --warn-only").succeeds().does_not_print("version 0.4");
     let tables = format!(
         "ephemeral = true\n{}[gate]\nfile = {:?}\ncheck_interval_ms = 100\nclose_at = '50%'",
         shipper.counter(&cluster),
@@ -154,7 +154,7 @@ fn the_cluster_knows_a_closed_gate_and_can_overrule_the_agent() {
 #[test]
 fn config_apply_sets_the_thresholds() {
     let cluster = Cluster::licensed(1);
-    let file = "[pools.web]\nquota = 1000\nclose_at = '80%'\nwarn_only = true";
+    let file = "[pools.web]\nquota = '1000B'\nclose_at = '80%'\nwarn_only = true";
     apply(&cluster, file, "--yes").succeeds().does_not_print("version 0.4");
     apply(&cluster, file, "--check").succeeds();
     assert_contains(&export(&cluster), "near_at = \"72%\"\nclose_at = \"80%\"\nwarn_only = true");
@@ -188,7 +188,7 @@ fn a_failing_counter_is_visible_in_the_cluster_and_on_the_probe_port() {
 #[test]
 fn the_check_shows_teams_pools_and_duplicates_without_counting() {
     let (cluster, shipper) = (Cluster::licensed(1), Shipper::start());
-    cluster.run("pool create sites --quota 1000 --slave web@*").succeeds();
+    cluster.run("pool create sites --quota 1000B --slave web@*").succeeds();
     let agent = Agent::with_settings(&cluster, None, &shipper.counter(&cluster));
     let check = || quartermaster("agent check --config").arg(&agent.config).run();
     check().exits(5).prints("cannot scrape");

@@ -11,7 +11,6 @@ use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::settings::{SETTINGS, Setting, Unit};
 use quartermaster_presentation::vendors;
 use quartermaster_types::duration::missing_unit_warning;
-use quartermaster_types::quantity;
 use serde_json::{Map, Value};
 
 use crate::print::{Field, Kind};
@@ -141,14 +140,11 @@ impl Set {
     }
 }
 
-/// Parses the value of a setting, and warns about a duration or size without a unit.
+/// Parses the value of a setting, and warns about a duration without a unit.
 pub(crate) fn parse_value(setting: &Setting, text: &str) -> Result<Value, String> {
-    let warning = match setting.unit {
-        Unit::Duration | Unit::Interval => missing_unit_warning(text),
-        Unit::Bytes => quantity::missing_unit_warning(text),
-        Unit::Zone | Unit::Count => None,
-    };
-    if let Some(warning) = warning {
+    if matches!(setting.unit, Unit::Duration | Unit::Interval)
+        && let Some(warning) = missing_unit_warning(text)
+    {
         warnings::warn(&format!("{}: {warning}", setting.key()));
     }
     setting.unit.parse(text)

@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn a_literal_name_changes_only_if_the_file_lists_it() {
-        let pool = "[pools.web]\nstack = 'enterprise'\nquota = 2\ndescription = ''\nowner = ''\nslaves = ['web-*']";
+        let pool = "[pools.web]\nstack = 'enterprise'\nquota = '2B'\ndescription = ''\nowner = ''\nslaves = ['web-*']";
         let literals = [((Kind::Pools, "web".to_owned()), Names::from(["web-*".to_owned()]))].into();
         let current =
             ClusterState { config: parse(pool).unwrap(), rules: NEWEST_RULES, literals, ..ClusterState::default() };
@@ -383,6 +383,6 @@ mod tests {
             steps.iter().map(|step| step.words()[3].clone()).collect()
         };
         assert_eq!(changes(pool), ["slaves -web-* (literal)", "slaves +web-*"]);
-        assert!(changes("pools.web.quota = 2").is_empty());
+        assert!(changes("pools.web.quota = '2B'").is_empty());
     }
 }

@@ -49,9 +49,7 @@ impl TryFrom<Value> for Quota {
         if as_flag(&value).trim().eq_ignore_ascii_case("max") {
             return Ok(Quota::Max);
         }
-        crate::warnings::parse_size(&as_flag(&value))
-            .map(Quota::Bytes)
-            .map_err(|_reason| "expected a size such as \"50GB\", or \"MAX\"".to_owned())
+        crate::pool::quota_bytes(&as_flag(&value), "expected a size such as \"50GB\", or \"MAX\"").map(Quota::Bytes)
     }
 }
 

@@ -17,7 +17,7 @@ use super::import::Import;
 use super::install_request;
 use super::issuer::{Issuer, lock_config_dir};
 use crate::print::{self, Field, Kind, plain};
-use crate::{Context, Failure, Response, warnings};
+use crate::{Context, Failure, Response};
 
 /// The license group of the stack that a quota is added to.
 const GROUP: &str = "Enterprise";
@@ -53,7 +53,7 @@ pub(crate) struct Issue {
     seats: Vec<Amount>,
     /// Daily volume, such as 100GB (in powers of 1024)
     #[arg(long, group = "amount", value_name = "BYTES", value_parser = parse_quota)]
-    quota: Option<Quota>,
+    quota: Option<Amount>,
     /// Last valid day in UTC, an RFC 3339 time, or never [default: that of the current license, or never]
     #[arg(long, value_name = "DATE", value_parser = parse_expiry)]
     expires: Option<Moment>,
@@ -62,14 +62,6 @@ pub(crate) struct Issue {
     key: Vec<PathBuf>,
     #[command(flatten)]
     import: Import,
-}
-
-/// The value of `--quota`.
-#[derive(Debug, Clone)]
-struct Quota {
-    amount: Amount,
-    /// True if the value has no unit, such as GB, and is so small that the user has probably forgotten it.
-    lacks_unit: bool,
 }
 
 /// The result for one amount.
@@ -89,12 +81,8 @@ impl Issue {
         if self.key.len() > 1 {
             return Err(Failure::usage("--key can only be repeated with --from"));
         }
-        if let Some(quota) = self.quota.as_ref().filter(|quota| quota.lacks_unit) {
-            let skip_prompt = false;
-            context.client.confirm_if_signed_in(&format!("issue only {}?", quota.amount.describe()), skip_prompt)?;
-        }
 
-        let amounts: Vec<Amount> = self.quota.map(|quota| quota.amount).into_iter().chain(self.seats).collect();
+        let amounts: Vec<Amount> = self.quota.into_iter().chain(self.seats).collect();
         check_distinct(&amounts)?;
 
         let client = context.client.connect()?;
@@ -206,7 +194,7 @@ async fn warn_if_inactive(context: &Context, client: &Client) {
     }
 }
 
-fn parse_quota(text: &str) -> Result<Quota, String> {
-    let bytes = warnings::parse_size(text).map_err(|error| error.to_string())?;
-    Ok(Quota { amount: non_zero(Amount::Quota(bytes))?, lacks_unit: quantity::missing_unit_warning(text).is_some() })
+fn parse_quota(text: &str) -> Result<Amount, String> {
+    let bytes = quantity::typed_bytes(text).map_err(|error| error.to_string())?;
+    non_zero(Amount::Quota(bytes))
 }

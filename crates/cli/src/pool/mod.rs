@@ -14,6 +14,7 @@ use quartermaster_client::{Client, Request};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::option;
+use quartermaster_types::quantity;
 use selection::Selection;
 use slaves::SlavesEdit;
 
@@ -311,7 +312,12 @@ fn quota(text: &str) -> Result<QuotaWord, String> {
     if text.trim().eq_ignore_ascii_case("max") {
         return Ok(QuotaWord::max());
     }
-    warnings::parse_size(text)
-        .map(QuotaWord::Bytes)
-        .map_err(|_reason| "expected a size such as 50MB, or MAX".to_owned())
+    quota_bytes(text, "expected a size such as 50MB, or MAX").map(QuotaWord::Bytes)
+}
+
+/// Parses a quota other than `MAX`. `expected` is the error for text that is not a size.
+pub(crate) fn quota_bytes(text: &str, expected: &str) -> Result<u64, String> {
+    quantity::typed_bytes(text).map_err(|error| {
+        if matches!(error, quantity::QuantityError::MissingUnit(_)) { error.to_string() } else { expected.to_owned() }
+    })
 }

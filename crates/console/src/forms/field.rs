@@ -133,8 +133,10 @@ impl Field {
             }
             Kind::PoolSlaves if text.is_empty() => Err("choose at least one".to_owned()),
             _ if text.is_empty() && self.is_required() => Err("this field is required".to_owned()),
-            _ if self.is_size() && quantity::missing_unit_warning(text).is_some() => {
-                Err(format!("the unit is missing; write {0}B, {0}MB or {0}GB", truncate(text)))
+            _ if self.is_size()
+                && let Err(error @ quantity::QuantityError::MissingUnit(_)) = quantity::typed_bytes(text) =>
+            {
+                Err(error.to_string())
             }
             Kind::Password if typed != values.get(REPEATED) => Err("the passwords do not match".to_owned()),
 
