@@ -394,8 +394,8 @@ groups:
             A slave has not reported for 15 minutes (configurable with `settings set --silent-after`). Check its machine and its
             credentials. `slave list --state silent` shows all silent slaves and their ids.
 
-            A script also falls silent if all its reports are duplicates, such as after its sequence numbers have restarted. That
-            usage is not billed. [Send it again](reporting.md) with a new `--epoch`.
+            A script also falls silent if all its reports are duplicates or conflicts, such as after its sequence numbers have
+            restarted. [Send that usage again](reporting.md) with a new `--epoch`.
 
             If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
             The slaves that an agent reports for teams, `TEAM@HOST`, do not fall silent; see [AgentSilent](#agentsilent).

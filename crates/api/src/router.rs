@@ -92,7 +92,7 @@ pub struct Docs {
     pub request: Option<Shape>,
     /// The format of the response body, or `None` for 204 No Content.
     pub response: Option<Shape>,
-    /// The statuses of a successful response with a body.
+    /// The statuses of a response with that body.
     pub statuses: &'static [StatusCode],
     /// The type of the parameters in the path.
     pub path_type: ParameterType,

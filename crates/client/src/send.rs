@@ -511,8 +511,11 @@ impl Client {
         for &(name, value) in request.optional_headers {
             headers.insert(name, HeaderValue::from_static(value));
         }
-        if request.asks_for_nodes || self.inner.discovery.is_some() {
+        // A node takes usage reports with the value `?` for those of an agent, and does not check them for conflicts.
+        if request.asks_for_nodes {
             headers.insert(NODES_HEADER, HeaderValue::from_static("?"));
+        } else if self.inner.discovery.is_some() {
+            headers.insert(NODES_HEADER, HeaderValue::from_static("members"));
         }
 
         if let Some((content_type, _)) = request.body {

@@ -223,7 +223,7 @@ def second_day(client: Client) -> None:
 def reports(client: Client) -> None:
     slave, yesterday = SLAVES[0], {"time": "2026-03-26T11:00:00Z"}
     statuses = [
-        client.report(slave, 2, 5),
+        client.report(slave, 2, 0),
         client.report(slave, 9, 5),
         client.report(slave, 5, 5),
         client.report(slave, 10, 7, **yesterday),
@@ -246,7 +246,8 @@ def reports(client: Client) -> None:
     odd += [{"slave": SLAVES[3], "sequence": 80, "rows": [{"bytes": 2**60}]}, {"slave": "", "sequence": 1, "rows": []}]
     odd += [{"slave": SLAVES[3], "sequence": 81, "rows": [], "levels": {"ram_shards": 3, "flash_shards": 1, "nodes": 4}}]
     client.call(200, "POST", "/api/v1/usage", {"reports": odd})
-    client.call(200, "POST", "/api/v1/usage", {"slave": SLAVES[1], "sequence": 90, "rows": [{"bytes": 1}]}, "idx1")
+    foreign = {"slave": SLAVES[1], "sequence": 90, "rows": [{"bytes": 1}]}
+    client.call(200, "POST", "/api/v1/usage", {"reports": [foreign]}, "idx1")
 
     lines = "\n".join([json.dumps({"slave": SLAVES[5], "sequence": 20 + line, "rows": [{"bytes": line}]}) for line in range(4)])
     client.call(200, "POST", "/api/v1/usage", f"{lines}\nno report\n", content_type="application/x-ndjson")

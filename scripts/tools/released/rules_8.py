@@ -103,7 +103,8 @@ def finish(client: Client) -> list[Question]:
 
 def check_patterns(expect: Expect, client: Client) -> None:
     for slave, pool in (("web@new", "team-web"), ("web@shop-1", "team-shop"), ("shop@new", None)):
-        client.call(200, "POST", "/api/v1/usage", {"slave": slave, "sequence": 1, "rows": [{"bytes": 7}]}, "web-agent")
+        report = {"slave": slave, "sequence": 1, "rows": [{"bytes": 7}]}
+        client.call(200, "POST", "/api/v1/usage", {"reports": [report]}, "web-agent")
         if pool is None:
             client.call(404, "GET", f"/api/v1/slaves/{slave}")
             continue

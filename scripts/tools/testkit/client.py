@@ -112,7 +112,7 @@ class Client:
         """Sends a usage report with one row, and returns the report's status."""
         row = {"bytes": size, "sourcetype": fields.pop("sourcetype", "syslog"), "host": f"host-{slave}", "index": "main"}
         body = {"slave": slave, "sequence": sequence, "rows": [row], **fields}
-        return str(self.call(200, "POST", "/api/v1/usage", body)["results"][0]["status"])
+        return str(self.call(200, "POST", "/api/v1/usage", {"reports": [body]})["results"][0]["status"])
 
     def wait_for_clock(self) -> None:
         def has_caught_up() -> bool | Pending:

@@ -77,7 +77,7 @@ fn without_permission(round: u64, token: &Value) -> Vec<Attempt> {
     let none = String::new;
     let victim = || "idx1".to_owned();
     vec![
-        ("POST usage", none(), json!({"slave": "idx1", "sequence": round + 1, "rows": [{"bytes": 9}]}), 200),
+        ("POST usage", none(), json!({"slave": "idx1", "sequence": round + 1, "rows": [{"bytes": 9}]}), 422),
         ("POST usage/late", none(), late_usage("idx1", round + 1), 200),
         ("POST headroom", none(), json!({"slaves": ["idx1"]}), 200),
         ("POST agents", none(), closed_gate("idx1"), 204),
@@ -98,7 +98,7 @@ fn with_permission(round: u64) -> Vec<Attempt> {
     let own = || "idx7".to_owned();
     let rows = vec![json!({"bytes": 1_u64 << 53}); if round.is_multiple_of(2) { 2_047 } else { 1 }];
     let mut attempts = vec![
-        ("POST usage", none(), json!({"slave": "idx7", "sequence": round, "rows": rows}), 200),
+        ("POST usage", none(), json!({"reports": [{"slave": "idx7", "sequence": round, "rows": rows}]}), 200),
         ("POST usage/late", none(), late_usage("idx7", round + 1_000), 200),
         ("POST agents", none(), closed_gate("idx7"), 204),
         ("POST notices", none(), gap("idx7"), 200),

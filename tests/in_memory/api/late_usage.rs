@@ -54,7 +54,7 @@ async fn verdict(estate: &Estate) -> Value {
 #[tokio::test]
 async fn bills_and_renewals_follow_late_usage_but_warnings_and_gates_do_not() {
     let estate = after_holiday().await;
-    assert_eq!(estate.ask(200, "POST usage", report(2, START, 600)).await["results"][0]["reason"], "too_old");
+    assert_eq!(estate.ask(422, "POST usage", report(2, START, 600)).await["results"][0]["reason"], "too_old");
     for sequence in [2, 3] {
         assert_eq!(
             submit(&estate, "admin", json!({"report": report(sequence, START, 600)})).await,

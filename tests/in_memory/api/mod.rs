@@ -37,6 +37,7 @@ mod patterns;
 mod proposals;
 mod ranking;
 mod refusals;
+mod refused_reports;
 mod renewals;
 mod replay;
 mod resent;

@@ -124,7 +124,7 @@ impl World {
             }
         };
         let status = self.write(method, &path, body.as_str().map_or_else(|| body.to_string(), str::to_owned)).await;
-        assert!(matches!(status, 200..300 | 404 | 409), "{method} {path}: {status}");
+        assert!(matches!(status, 200..300 | 404 | 409 | 422), "{method} {path}: {status}");
     }
 
     fn license(&self, number: u64) -> String {

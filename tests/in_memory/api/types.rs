@@ -53,7 +53,7 @@ fn check(document: &Value, (method, target): (&str, &str), status: &str, respons
     let schema = schema["application/json"]["schema"].to_string();
     let name = schema.split_once("schemas/").and_then(|(_, rest)| rest.split('"').next());
     let (name, is_page) = match name {
-        _ if !status.starts_with('2') => ("ErrorResponse", false),
+        _ if !status.starts_with('2') && response.get("results").is_none() => ("ErrorResponse", false),
         Some(name) => (name, schema.contains("\"next\"")),
         None => return false,
     };

@@ -147,7 +147,7 @@ impl Run {
         model.days[today].places.insert(slave, current);
         *model.days[day].late_usage.entry(pool).or_default() += 7;
         self.pair.last_reports.insert(slave, now);
-        assert!(self.pair.accepts("admin", Command::ReportLateUsage { reports }));
+        assert!(self.pair.accepts("admin", Command::ReportLateUsage { reports, is_from_agent: false }));
     }
 
     fn forget(&mut self) {

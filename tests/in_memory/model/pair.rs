@@ -18,8 +18,8 @@ use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::slave::Report;
-use quartermaster_core::domain::state::{RULES_11, RULES_14, RULES_15, State};
+use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus};
+use quartermaster_core::domain::state::{RULES_11, RULES_14, RULES_15, RULES_17, State};
 use quartermaster_core::domain::time::{Calendar, Moment, Stamp};
 use quartermaster_presentation::audit::report::verify;
 use quartermaster_replica::{Replica, next_calendar};
@@ -43,8 +43,8 @@ pub(super) struct Pair {
     reports: u64,
     /// When each slave last gave a sign of life, according to the model.
     pub last_reports: BTreeMap<&'static str, u64>,
-    /// The slave and the sequence number of the latest counted report.
-    last_counted: Option<(&'static str, u64)>,
+    /// The slave, the sequence number and the bytes of the latest counted report.
+    last_counted: Option<(&'static str, u64, u64)>,
 }
 
 /// The product's id of the model's license with this index.
@@ -205,14 +205,22 @@ impl Pair {
 
         if time >= self.model.days[self.model.today().saturating_sub(3)].starts {
             self.last_reports.insert(slave, self.model.now);
-            self.last_counted = Some((slave, self.reports));
+            self.last_counted = Some((slave, self.reports, bytes));
         }
     }
 
-    /// Sends new usage under a sequence number that has been counted. Only older rules take that for a sign of life.
+    /// Sends the latest counted report again, and then another figure under its number, which the newest rules refuse.
+    /// Only older rules take either for a sign of life.
     pub(super) fn repeat_report(&mut self, rules: Rules) {
-        let Some((slave, sequence)) = self.last_counted else { return };
-        assert!(self.accepts("admin", Command::ReportUsage { reports: [world::report(slave, sequence, 7)].into() }));
+        let Some((slave, sequence, bytes)) = self.last_counted else { return };
+        let changed =
+            if rules < RULES_17 { ReportStatus::Duplicate } else { ReportStatus::Refused(ReportRefusal::Conflict) };
+        for (bytes, expected) in [(bytes, ReportStatus::Duplicate), (bytes + 7, changed)] {
+            let admin = Actor { user: "admin".into(), credential: Credential::Password { version: 1 } };
+            let command = Command::ReportUsage { reports: [world::report(slave, sequence, bytes)].into() };
+            assert_eq!(self.cluster.in_memory.submit(admin, None, command).outcome.reports()[0].status, expected);
+        }
+
         if rules < RULES_14 {
             self.last_reports.insert(slave, self.model.now);
         }

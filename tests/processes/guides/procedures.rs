@@ -119,9 +119,9 @@ fn the_requests_in_the_reference_on_reporting_are_counted() {
     cluster.set_clock_offset("+0d");
     let password = cluster.start_dev();
     cluster.run("pool create web --quota 1GB --slave idx7").succeeds();
-    let api = format!("-sSf -u '{ADMIN}:{password}' {}/api/v1", cluster.nodes[0].url());
+    let api = format!("-sS -u '{ADMIN}:{password}' {}/api/v1", cluster.nodes[0].url());
     let curl = |command: &str| Command::shell(command).run().succeeds().json();
-    let post = |route: &str, body: &str| curl(&format!("curl {api}/{route} --json '{body}'"));
+    let post = |route: &str, body: &str| curl(&format!("curl -f {api}/{route} --json '{body}'"));
     let headroom = r#"{"slaves": ["web-7"]}"#;
     assert_contains(&read(page), headroom);
 

@@ -1,4 +1,4 @@
-//! The warnings of `usage report`.
+//! The mistakes that `usage report` finds before it sends anything.
 
 use quartermaster_types::api::Timestamp;
 use serde_json::json;
@@ -14,7 +14,7 @@ pub(super) fn time(cluster: &Cluster, days: i64) -> Timestamp {
 }
 
 #[test]
-fn a_report_that_may_be_misread_causes_a_warning_but_still_counts() {
+fn a_report_that_may_be_misread_is_not_sent() {
     let cluster = Cluster::licensed(1);
     let send = |name: &str, text: String| {
         std::fs::write(cluster.path(name), text).expect("written");
@@ -25,10 +25,12 @@ fn a_report_that_may_be_misread_causes_a_warning_but_still_counts() {
     };
 
     assert_eq!(send("right.json", report(1, "time", 1)).succeeds().stderr(), "");
-    send("misspelled.json", report(2, "timestamp", -1)).succeeds().prints_to_stderr(r#"ignored: "timestamp""#);
-    send("swapped.json", report(3, "time", 90)).succeeds().prints_to_stderr("more than two days ahead");
+    send("misspelled.json", report(2, "timestamp", -1)).exits(2).prints_to_stderr(r#"unknown fields: "timestamp""#);
+    send("swapped.json", report(3, "time", 0) + &report(4, "time", 90))
+        .exits(2)
+        .prints_to_stderr("more than two days ahead");
     send("table.csv", "slave,bytes\na,1\n".to_owned()).exits(2).prints_to_stderr("expected JSON");
-    assert_eq!(cluster.used("auto_generated_pool_enterprise"), 3);
+    assert_eq!(cluster.used("auto_generated_pool_enterprise"), 1);
 
     // The hint after a duplicate must not make cron send a mail.
     let repeated = send("right.json", report(1, "time", 1));

@@ -15,16 +15,18 @@ struct Site {
     cluster: Cluster,
     created: Timestamp,
     first_day: String,
+    today: u64,
 }
 
 impl Site {
     fn new() -> Site {
         let cluster = Cluster::licensed(1);
         let first_day = cluster.view(0)["day"].as_str().expect("a day").to_owned();
-        Site { cluster, created: Timestamp::now(), first_day }
+        Site { cluster, created: Timestamp::now(), first_day, today: 0 }
     }
 
     fn go_to(&mut self, day: u64) {
+        self.today = day;
         self.cluster.kill_all();
         self.cluster.set_clock_offset(&format!("+{}", day * 86_400));
         self.cluster.start_all();
@@ -36,7 +38,8 @@ impl Site {
     }
 
     fn report(&self, day: i64, options: &str) -> Output {
-        self.cluster.run(&format!("usage report --slave db-1 --bytes 5 --time {} {options}", self.time(24 * day)))
+        let line = format!("usage report --slave db-1 --bytes 5 --time {} {options}", self.time(24 * day));
+        self.cluster.command(&line).clock_offset(&format!("+{}d", self.today)).run()
     }
 
     fn statement(&self) -> Value {
@@ -50,14 +53,14 @@ impl Site {
 }
 
 #[test]
-fn a_script_that_has_lost_its_counter_is_named_until_it_reports_something_new() {
+fn a_script_that_has_lost_its_counter_fails_and_is_named_until_it_starts_a_new_epoch() {
     require!(Faketime);
 
     let mut site = Site::new();
     site.report(0, "--sequence 1").succeeds().prints("accepted");
     site.go_to(2);
-    let repeated = site.report(2, "--sequence 1");
-    assert_eq!(repeated.succeeds().prints("duplicate").stderr(), "");
+    assert_eq!(site.report(0, "--sequence 1").succeeds().prints("duplicate").stderr(), "");
+    site.report(2, "--sequence 1").exits(REFUSED).prints_to_stderr("conflict").prints_to_stderr("a new --epoch");
     assert_eq!(site.statement()["missing_data"][0]["slave"], "db-1");
     site.cluster.run("status --all").prints("db-1");
 
@@ -93,7 +96,7 @@ fn a_final_day_is_billed_once_and_only_with_late() {
         |nth| json!({"slave": "db-2", "sequence": 2 * nth, "time": site.time(nth / 8).to_string(), "rows": [{"bytes": 1}]}),
     );
     fs::write(site.cluster.path("backlog.json"), reports.collect::<Value>().to_string()).unwrap();
-    // By the real clock, these times would be days ahead, and cause a warning.
+    // By the real clock, these times would be days ahead.
     let backlog = site.cluster.command("usage report --file backlog.json --late").clock_offset("+8d").run();
     assert_eq!(backlog.succeeds().stderr(), "");
     assert_eq!(site.billed(), 1_540);
@@ -105,18 +108,18 @@ fn a_final_day_is_billed_once_and_only_with_late() {
 }
 
 #[test]
-fn ignored_options_and_conflicting_reports_of_a_file_get_a_warning() {
+fn ignored_options_and_conflicting_reports_of_a_file_are_errors() {
     let cluster = Cluster::licensed(1);
     fs::write(cluster.path("report.json"), r#"{"slave": "db-1", "sequence": 1, "rows": [{"bytes": 5}]}"#).unwrap();
     assert_eq!(cluster.run("usage report --file report.json").succeeds().stderr(), "");
 
     for option in ["sequence", "epoch", "report-id", "pool", "time", "sourcetype", "host", "source", "index"] {
         let output = cluster.run(&format!("usage report --file report.json --{option} 2"));
-        output.succeeds().prints("duplicate").prints_to_stderr(&format!("warning: --{option} is ignored with --file"));
-        assert_eq!(output.stderr().lines().count(), 1);
+        output.exits(2).prints_to_stderr(&format!("cannot be used with '--{option} "));
     }
 
     let reports = [5, 5, 6].map(|bytes| json!({"slave": "db-1", "sequence": 2, "rows": [{"bytes": bytes}]}));
     fs::write(cluster.path("report.json"), json!(reports).to_string()).unwrap();
-    cluster.run("usage report --file report.json").succeeds().prints_to_stderr("warning: reports 1 and 3 differ");
+    cluster.run("usage report --file report.json").exits(2).prints_to_stderr("reports 1 and 3 differ");
+    assert_eq!(cluster.used("auto_generated_pool_enterprise"), 5);
 }

@@ -281,8 +281,10 @@ fn responses(route: &Route) -> Value {
             if !route.reads() {
                 responses.insert("200".to_owned(), success("The result of a dry run."));
             }
-            responses
-                .extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), success("Success."))));
+            for status in route.docs.statuses {
+                let response = if status.is_success() { success("Success.") } else { refusal(shape) };
+                responses.insert(status.as_str().to_owned(), response);
+            }
         }
         None => {
             let mut changes =
@@ -297,6 +299,15 @@ fn responses(route: &Route) -> Value {
         }
     }
     Value::Object(responses)
+}
+
+/// Describes a refusal that has the body of a success. An error, such as a reused idempotency key, can have the same status.
+fn refusal(shape: Shape) -> Value {
+    let either = [content(shape)["application/json"]["schema"].take(), json!({"$ref": "#/components/schemas/Error"})];
+    json!({
+        "description": "The request was refused. Its result or the error has the reason.",
+        "content": {"application/json": {"schema": {"anyOf": either}}},
+    })
 }
 
 fn error_schema() -> Value {

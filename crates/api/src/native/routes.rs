@@ -379,6 +379,7 @@ pub static ROUTES: &[Route] = &[
         .operation("reportUsage", "Report usage as a single report, a batch, or a stream (application/x-ndjson)")
         .request(one_or_lines::<schema::UsageRequest>())
         .response(one_or_lines::<schema::UsageAnswer>())
+        .statuses(&[StatusCode::OK, StatusCode::UNPROCESSABLE_ENTITY])
         .quick()
         .long(),
     async_route("POST", "/api/v1/usage/late", REPORT_USAGE, |call| Box::pin(usage::late::report(call)))

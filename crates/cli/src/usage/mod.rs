@@ -36,11 +36,30 @@ Examples:
   quartermaster usage hours
   quartermaster usage changes --by sourcetype";
 
+const CONFLICT_HINT: &str = "\
+if the report was only sent again, it has been counted and needs nothing; if its numbering has restarted, send all reports since \
+then with a new --epoch; to correct a figure, run: quartermaster usage adjust --slave SLAVE --day DATE --set SIZE --reason TEXT";
+
 const DUPLICATE_HINT: &str = "\
 A duplicate is not counted again. If the first report was wrong, correct it with:
   quartermaster usage adjust --slave SLAVE --day DATE --set SIZE --reason TEXT
 ";
 
+/// The options that describe a report. The reports of a file have their own fields instead.
+const REPORT_OPTIONS: [&str; 12] = [
+    "slave",
+    "sequence",
+    "epoch",
+    "report_id",
+    "pool",
+    "time",
+    "bytes",
+    "level",
+    "sourcetype",
+    "host",
+    "source",
+    "index",
+];
 /// The levels that a license can limit.
 const LICENSED_LEVELS: [&str; 5] = ["shards", "ram_shards", "flash_shards", "nodes", "resource_units"];
 /// Maximum number of reports per request.
@@ -69,7 +88,7 @@ pub(super) enum UsageCommand {
 #[command(group = ArgGroup::new("amount").multiple(true))]
 pub(super) struct ReportArgs {
     /// JSON file with a report, a list of reports or one report per line; - for standard input
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["slave", "bytes", "level"], required_unless_present = "slave")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = REPORT_OPTIONS, required_unless_present = "slave")]
     file: Option<PathBuf>,
     /// GUID of the reporting slave
     #[arg(long, value_name = "GUID", requires = "amount")]
@@ -145,22 +164,13 @@ impl UsageCommand {
 impl ReportArgs {
     async fn send(self, context: &Context) -> Result<(), Failure> {
         let late = self.late;
-        let pool = if self.file.is_none() { self.pool.clone() } else { None };
+        let pool = self.pool.clone();
         let reports = match &self.file {
-            Some(path) => {
-                self.warn_of_ignored_options();
-                let file = report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
-                    .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?;
-                if let Some(warning) = file.unknown_fields_warning() {
-                    warnings::warn(&format!("{}: {warning}", path.display()));
-                }
-                file.reports
-            }
+            Some(path) => report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
+                .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?,
             None => vec![self.report()?],
         };
-
-        let doubts = [report_file::conflict_warning(&reports), report_file::future_warning(&reports, crate::now())];
-        doubts.iter().flatten().for_each(|warning| warnings::warn(warning));
+        report_file::check_times(&reports, crate::now()).map_err(Failure::usage)?;
 
         let client = context.client.connect()?;
         warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
@@ -180,24 +190,6 @@ impl ReportArgs {
         drop(reports);
         show(context.out, &Results { next_report_in_ms, results })?;
         outcome
-    }
-
-    fn warn_of_ignored_options(&self) {
-        for (option, is_given) in [
-            ("--sequence", self.sequence.is_some()),
-            ("--epoch", self.epoch.is_some()),
-            ("--report-id", self.report_id.is_some()),
-            ("--pool", self.pool.is_some()),
-            ("--time", self.time.is_some()),
-            ("--sourcetype", self.sourcetype.is_some()),
-            ("--host", self.host.is_some()),
-            ("--source", self.source.is_some()),
-            ("--index", self.index.is_some()),
-        ] {
-            if is_given {
-                warnings::warn(&format!("{option} is ignored with --file; set it in the file's reports"));
-            }
-        }
     }
 
     fn report(self) -> Result<Report, Failure> {
@@ -252,6 +244,10 @@ fn check_results(results: &[ReportResult], late: bool) -> Result<(), Failure> {
 
     let reasons: BTreeSet<&str> = refused.iter().filter_map(|result| result.reason.as_deref()).collect();
     let hint = reasons.iter().find_map(|reason| match *reason {
+        "conflict" => Some(CONFLICT_HINT),
+        "too_new" => {
+            Some("the time is more than two days ahead of the cluster's; check the date and this host's clock")
+        }
         "too_old" if late => Some("check the date; the cluster must have that day"),
         "too_old" => Some("the day is final; if the date is right, add --late to count the usage in its statement"),
         "time_required" => Some(

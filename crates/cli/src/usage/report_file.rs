@@ -1,14 +1,16 @@
 //! Parses a file of usage reports: a single report, a list, `{"reports":[…]}`, or a sequence of these.
+//!
+//! A file that would not be billed as it is written is refused as a whole, before any of it is sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use quartermaster_client::Report;
 use quartermaster_client::types::Timestamp;
+use quartermaster_core::domain::slave::MAX_TIME_LEAD_MS;
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::text::without_values;
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
@@ -22,18 +24,16 @@ const MAX_REPORTS: usize = 500_000;
 const MAX_ROWS: usize = 2_000_000;
 /// The maximum size of one report. It is several times a node's limit, to leave room for indentation.
 const MAX_REPORT_BYTES: usize = 8 << 20;
-/// The maximum number of unknown fields that a warning names.
+/// The maximum number of unknown fields that an error names.
 const MAX_NAMED_FIELDS: usize = 5;
-/// How far a report's time may be ahead without a warning. A script may stamp today with noon UTC in any time zone.
-const MAX_LEAD_MS: u64 = 2 * DAY_MS;
 
 const NOT_JSON: &str = r#"expected JSON, with reports such as {"slave":"web-1","sequence":17,"rows":[{"bytes":1234}]}"#;
 
 /// The contents of a file.
 #[derive(Debug, Default)]
-pub(crate) struct ReportFile {
-    pub(crate) reports: Vec<Report>,
-    /// The first fields that were ignored. One more than a warning names is kept, to show that there are others.
+struct ReportFile {
+    reports: Vec<Report>,
+    /// The first fields that no report has. One more than an error names is kept, to show that there are others.
     unknown_fields: BTreeSet<String>,
 }
 
@@ -50,13 +50,16 @@ impl ReportFile {
         })
     }
 
-    /// Returns a warning if any field was ignored. A misspelled `time` or `index` would change a bill in silence.
-    pub(crate) fn unknown_fields_warning(&self) -> Option<String> {
-        self.unknown_fields.first()?;
+    /// Fails if any field is unknown, because a misspelled `time` or `index` would change a bill.
+    fn check_fields(&self) -> Result<(), String> {
+        if self.unknown_fields.is_empty() {
+            return Ok(());
+        }
+
         let named: Vec<&str> = self.unknown_fields.iter().take(MAX_NAMED_FIELDS).map(String::as_str).collect();
         let others = if self.unknown_fields.len() > MAX_NAMED_FIELDS { " and others" } else { "" };
-        Some(format!(
-            "unknown fields are ignored: {}{others}; a report has slave, sequence, epoch, report_id, pool, time, rows and \
+        Err(format!(
+            "unknown fields: {}{others}; a report has slave, sequence, epoch, report_id, pool, time, rows and \
              levels, and a row has bytes, sourcetype, host, source and index",
             named.join(", ")
         ))
@@ -102,7 +105,7 @@ fn message(error: &serde_json::Error) -> String {
     text.rsplit_once(" at line ").map_or(&*text, |(description, _)| description).to_owned()
 }
 
-pub(crate) fn parse(text: &str) -> Result<ReportFile, String> {
+pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
     if text.trim_start().starts_with(|first| first != '{' && first != '[') {
         return Err(NOT_JSON.to_owned());
     }
@@ -143,25 +146,31 @@ pub(crate) fn parse(text: &str) -> Result<ReportFile, String> {
             file.reports.push(report);
         }
     }
-    if file.reports.is_empty() { Err("no reports found".to_owned()) } else { Ok(file) }
+    if file.reports.is_empty() {
+        return Err("no reports found".to_owned());
+    }
+
+    file.check_fields()?;
+    check_conflicts(&file.reports)?;
+    Ok(file.reports)
 }
 
-/// Returns a warning if a report's time is far ahead of `now`, as after swapping the day and the month. The cluster takes
-/// any later time for a fast clock.
-pub(crate) fn future_warning(reports: &[Report], now: Moment) -> Option<String> {
+/// Fails if a report's time is far ahead of `now`, as after swapping the day and the month. The cluster would refuse only
+/// that report, and count the others, whose dates are probably wrong too.
+pub(crate) fn check_times(reports: &[Report], now: Moment) -> Result<(), String> {
     let is_far_ahead =
-        |time: &&str| Timestamp::parse_lenient(time).is_ok_and(|time| time.millis() > now.plus_ms(MAX_LEAD_MS).0);
+        |time: &&str| Timestamp::parse_lenient(time).is_ok_and(|time| time.millis() > now.plus_ms(MAX_TIME_LEAD_MS).0);
     let mut times = reports.iter().filter_map(|report| report.time.as_deref()).filter(is_far_ahead);
-    let first = times.next()?;
+    let Some(first) = times.next() else { return Ok(()) };
     let others = match times.count() {
         0 => String::new(),
         count => format!(" (and {count} more)"),
     };
-    Some(format!("the time {}{others} is more than two days ahead, so the usage counts toward today", truncate(first)))
+    Err(format!("the time {}{others} is more than two days ahead", truncate(first)))
 }
 
-/// Returns a warning if reports differ, although the cluster will take them for duplicates of each other.
-pub(crate) fn conflict_warning(reports: &[Report]) -> Option<String> {
+/// Fails if reports differ although they have the same identity.
+fn check_conflicts(reports: &[Report]) -> Result<(), String> {
     let mut first_indexes = BTreeMap::new();
     let mut conflicts = Vec::new();
     for (index, report) in reports.iter().enumerate() {
@@ -177,16 +186,15 @@ pub(crate) fn conflict_warning(reports: &[Report]) -> Option<String> {
         }
     }
 
-    let (first, second) = *conflicts.first()?;
+    let Some(&(first, second)) = conflicts.first() else { return Ok(()) };
     let (key, field) = match reports[first].sequence {
         Some(_) => ("slave, epoch and sequence", "sequence"),
         None => ("slave and report_id", "report_id"),
     };
     let others =
         if conflicts.len() > 1 { format!(" ({} such conflicts in all)", conflicts.len()) } else { String::new() };
-    Some(format!(
-        "reports {} and {} differ but have the same {key}, so only one of them can count{others}; give the later one a \
-         new {field}, and send the file again",
+    Err(format!(
+        "reports {} and {} differ but have the same {key}{others}; remove one, or give the later one a new {field}",
         first + 1,
         second + 1
     ))
@@ -205,7 +213,7 @@ mod tests {
             (format!("{{\"reports\": [{one}]}}"), 1),
             (format!("{one}\n{one}\n\n {one}\n"), 3),
         ] {
-            assert_eq!(parse(&text).map(|file| file.reports.len()), Ok(count), "{text}");
+            assert_eq!(parse(&text).map(|reports| reports.len()), Ok(count), "{text}");
         }
         assert!(parse("").is_err() && parse("{").is_err() && parse(r#"{"rows":[]}"#).is_err());
     }
@@ -216,7 +224,7 @@ mod tests {
             parse(&r#"{"slave":"a","sequence":N,"rows":[{"bytes":N}],"levels":{"shards":N}}"#.replace('N', number))
         };
         for number in ["12345.0", "1.2345e4"] {
-            assert_eq!(report(number).unwrap().reports, report("12345").unwrap().reports);
+            assert_eq!(report(number).unwrap(), report("12345").unwrap());
         }
         for number in ["12345.5", "-1.0", "9007199254740993.0", "1e30"] {
             assert!(report(number).is_err(), "{number}");
@@ -243,7 +251,11 @@ mod tests {
             (r#""slave":"a""#, r#""slave":"a""#, 6, false),
         ] {
             let text = format!(r#"{{{first},"rows":[{{"bytes":5}}]}} {{{second},"rows":[{{"bytes":{bytes}}}]}}"#);
-            assert_eq!(conflict_warning(&parse(&text).unwrap().reports).is_some(), conflicts, "{text}");
+            assert_eq!(
+                parse(&text).err().map(|error| error.contains("1 and 2 differ")),
+                conflicts.then_some(true),
+                "{text}"
+            );
         }
     }
 
@@ -257,8 +269,8 @@ mod tests {
     #[test]
     fn unknown_fields_are_named_once() {
         let named = |text: &str| {
-            let warning = parse(text).unwrap().unknown_fields_warning()?;
-            Some(warning.split([':', ';']).nth(1).unwrap().trim().to_owned())
+            let error = parse(text).err()?;
+            Some(error.split([':', ';']).nth(1).unwrap().trim().to_owned())
         };
         let complete = r#"{"slave":"a","sequence":1,"epoch":"e","report_id":"r","pool":"p","time":null,
             "levels":{"any":1},"rows":[{"bytes":1,"sourcetype":"s","host":"h","source":"f","index":"i"}]}"#;
@@ -280,15 +292,15 @@ mod tests {
         for text in ["slave,bytes\nweb-1,5\n", "\"slave\",\"bytes\"\n", "  <reports/>"] {
             assert_eq!(parse(text).unwrap_err(), NOT_JSON);
         }
-        assert_eq!(parse(&NOT_JSON[NOT_JSON.find('{').unwrap()..]).unwrap().reports.len(), 1);
+        assert_eq!(parse(&NOT_JSON[NOT_JSON.find('{').unwrap()..]).unwrap().len(), 1);
         assert!(parse("\n\n{\"slave\":\n}").unwrap_err().contains("line 4"));
         assert_eq!(parse(" \n").unwrap_err(), "no reports found");
     }
 
     #[test]
-    fn only_a_time_more_than_two_days_ahead_causes_a_warning() {
+    fn only_a_time_more_than_two_days_ahead_is_refused() {
         let now = Moment("2027-01-06T00:00:00Z".parse::<Timestamp>().unwrap().millis());
-        for (time, warns) in [
+        for (time, is_refused) in [
             ("2027-01-05T12:00:00Z", false),
             ("2027-01-07T12:00:00Z", false),
             ("2027-01-08T00:00:00Z", false),
@@ -297,7 +309,7 @@ mod tests {
             ("next year", false),
         ] {
             let report = Report { time: Some(time.to_owned()), ..Report::default() };
-            assert_eq!(future_warning(&[Report::default(), report], now).is_some(), warns, "{time}");
+            assert_eq!(check_times(&[Report::default(), report], now).is_err(), is_refused, "{time}");
         }
     }
 }

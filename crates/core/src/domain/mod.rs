@@ -111,7 +111,9 @@ fn decide_command<'a>(
         Command::DeletePool { pool } => pool::delete(state, pool),
         Command::MoveSlaves(request) => pool::move_slaves(state, request),
         Command::ReportUsage { reports } => return usage::count_reports(state, actor, reports),
-        Command::ReportLateUsage { reports } => usage::backlog::count(state, actor, reports),
+        Command::ReportLateUsage { reports, is_from_agent } => {
+            usage::backlog::count(state, actor, reports, *is_from_agent)
+        }
         Command::EditSlave(edit) => slave::edit(state, edit),
         Command::ForgetSlave { slave } => slave::forget(state, slave),
         Command::User(command) => account::decide(state, intent, command),

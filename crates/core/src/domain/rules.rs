@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::state::{
-    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15, RULES_16,
+    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15, RULES_16, RULES_17,
 };
 
 /// A version of the rules, such as [`State::rules`](super::state::State::rules). It is stored and sent as its number.
@@ -301,5 +301,9 @@ predicates! {
         keeps_leases_of_jobs,
     }
     // The versions above have been released, so new predicates belong here.
-    RULES_17 {}
+    RULES_17 {
+        /// A report is refused if it differs from the one that was counted under its number, or if its time is days
+        /// ahead, unless an agent has sent it. Each epoch keeps the bytes of its highest number.
+        refuses_doubtful_reports,
+    }
 }

@@ -104,7 +104,7 @@ fn the_key_of_every_kind_of_report_is_honored_for_a_day_in_its_own_table() {
             holders: None,
         })
     };
-    let late_usage = Command::ReportLateUsage { reports: Vec::new() };
+    let late_usage = Command::ReportLateUsage { reports: Vec::new(), is_from_agent: false };
 
     for command in [usage("idx", 1), late_usage, check_in("idx"), source(Some(source_description(2))), source(None)] {
         let mut world = world(NEWEST_RULES);

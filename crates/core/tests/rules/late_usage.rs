@@ -57,7 +57,7 @@ fn old(sequence: u64, bytes: u64) -> BacklogReport {
 }
 
 fn submit(world: &mut World, reports: Vec<BacklogReport>) -> Vec<ReportStatus> {
-    let outcome = world.run(world.admin(), Command::ReportLateUsage { reports });
+    let outcome = world.run(world.admin(), Command::ReportLateUsage { reports, is_from_agent: false });
     outcome.events().iter().filter_map(result_of).map(|result| result.status.clone()).collect()
 }
 

@@ -207,6 +207,7 @@ const EVENTS: &[&str] = &[
     "Refused(Unidentified)",
     "Refused(NotYourSlave)",
     "Refused(EpochClosed)",
+    "Refused(Conflict)",
     "GapClosed",
     "EpochClosed",
     "DayClosed",

@@ -178,7 +178,9 @@ impl Run {
             let time = Some(Moment(model.days[day].starts));
             let report = Report { epoch: "late".into(), time, ..world::report(slave, sequence, 40) };
             let sent = BacklogReport { report, day: date, unsent_at: Some(Moment(model.now)) };
-            assert!(self.pair.accepts("admin", Command::ReportLateUsage { reports: vec![sent; 2] }));
+            assert!(
+                self.pair.accepts("admin", Command::ReportLateUsage { reports: vec![sent; 2], is_from_agent: false })
+            );
             *self.books.late_usage.entry((day, *pool)).or_default() += 40;
             self.cases.insert(Case::LateUsage);
         }

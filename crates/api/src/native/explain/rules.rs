@@ -19,6 +19,8 @@ pub(super) fn of_report(refusal: &ReportRefusal) -> String {
         ReportRefusal::TooManyBytes => "had been within the daily limits for its slave and account",
         ReportRefusal::TooManySlaves => "had come from a slave already known to the cluster",
         ReportRefusal::Forgotten => "had arrived while the cluster still knew the sequence numbers of its slave",
+        ReportRefusal::Conflict => "had used a new sequence number or a new epoch",
+        ReportRefusal::TooNew => "had been dated at most two days ahead",
         ReportRefusal::Malformed => "had contained a valid GUID and well-formed rows and levels",
     };
     format!("if the rejected report {condition}.")

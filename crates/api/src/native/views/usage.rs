@@ -27,6 +27,8 @@ pub(super) const fn reason(refusal: &ReportRefusal) -> &'static str {
         ReportRefusal::TooManyBytes => "too_many_bytes",
         ReportRefusal::TooManySlaves => "too_many_slaves",
         ReportRefusal::Forgotten => "forgotten",
+        ReportRefusal::Conflict => "conflict",
+        ReportRefusal::TooNew => "too_new",
         ReportRefusal::Malformed => "malformed",
     }
 }

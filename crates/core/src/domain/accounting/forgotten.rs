@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::name::Map;
 use crate::domain::slave::spelling::canonical;
-use crate::domain::slave::{Epochs, MAX_CLOSED_EPOCHS, Slave};
+use crate::domain::slave::{Epoch, Epochs, MAX_CLOSED_EPOCHS, Slave};
 use crate::domain::state::State;
 use crate::domain::time::{MAX_LATE_DAYS, Moment};
 use crate::domain::usage::report::ReportRef;
@@ -80,7 +80,9 @@ pub(in crate::domain) fn slave_removed(state: &mut State, slave: &Slave) {
     let removed = &mut state.accounting.forgotten.removed;
     let has_open_days = slave.last_report >= state.calendar.starts[MAX_LATE_DAYS];
     if state.rules.has_late_usage() && has_open_days && removed.len() < MAX_REMOVED_SLAVES {
-        let entry = RemovedSlave { used_before: state.calendar.starts[0], epochs: slave.epochs.clone() };
+        // A checkpoint stores the bytes only for existing slaves.
+        let epochs = slave.epochs.iter().map(|epoch| Epoch { highest_bytes: None, ..epoch.clone() }).collect();
+        let entry = RemovedSlave { used_before: state.calendar.starts[0], epochs };
         removed.insert((canonical(&slave.id), slave.first_report), entry);
     }
 }

@@ -12,8 +12,18 @@ impl Command {
     /// Clears the fields that these rules cannot store and that would change nothing, such as the removal of something
     /// that cannot exist yet. Any other new field makes the command too new for the cluster.
     ///
-    /// Only the rules under which a cluster serves matter here, and those can store every field so far.
-    pub const fn adapt_to(&mut self, _rules: Rules) {}
+    /// Only the rules under which a cluster serves matter here.
+    pub const fn adapt_to(&mut self, rules: Rules) {
+        // Older rules treat all reports like those of an agent.
+        if !rules.refuses_doubtful_reports() {
+            if let Command::ReportUsage { reports } = self {
+                reports.is_from_agent = false;
+            }
+            if let Command::ReportLateUsage { is_from_agent, .. } = self {
+                *is_from_agent = false;
+            }
+        }
+    }
 }
 
 /// The journal normally keeps the numeric parameters of a refused command, such as a quota. Returns true for the

@@ -194,6 +194,8 @@ pub enum Command {
     /// Like [`Command::ReportUsage`], but also counts reports for final days, which are too old for ordinary reports.
     ReportLateUsage {
         reports: Vec<BacklogReport>,
+        /// True if an agent has sent the reports (since rules version 17).
+        is_from_agent: bool,
     },
     /// Stores or withdraws what an agent knows to be wrong with its slaves' usage.
     ReportNotices(ReportNotices),

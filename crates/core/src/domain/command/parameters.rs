@@ -65,7 +65,7 @@ impl RefusedRequest {
             Command::Conditional(conditional) => RefusedRequest::from_command(&conditional.command),
             Command::DeletePool { pool } => RefusedRequest::new(pool, &[]),
             Command::ReportUsage { reports } => RefusedRequest::new("", &[(Word::REPORTS, Some(reports.len() as u64))]),
-            Command::ReportLateUsage { reports } => {
+            Command::ReportLateUsage { reports, .. } => {
                 RefusedRequest::new("", &[(Word::REPORTS, Some(reports.len() as u64))])
             }
             Command::ReportNotices(_) => RefusedRequest::default(),

@@ -13,7 +13,7 @@ use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16};
+use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17};
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +47,7 @@ const TRUST: Needs = Needs::Right(Right::ManageTrust);
 const USERS: Needs = Needs::Right(Right::ManageUsers);
 
 const GATES: &str = "managing gates and agents";
+const AGENT_REPORTS: &str = "marking reports as an agent's";
 
 /// Describes a command that needs correct time.
 fn dated(kind: Kind, needs: Needs<'_>) -> Spec<'_> {
@@ -117,8 +118,12 @@ impl Command {
             Command::MoveSlaves(_) => dated(Kind::MoveSlaves, POOLS).since(RULES_7, "moving slaves"),
             Command::EditSlave(_) => undated(Kind::EditSlave, POOLS),
             Command::ForgetSlave { .. } => undated(Kind::ForgetSlave, POOLS),
-            Command::ReportUsage { .. } => dated(Kind::ReportUsage, REPORT),
-            Command::ReportLateUsage { .. } => dated(Kind::ReportLateUsage, REPORT).since(RULES_10, "late usage"),
+            Command::ReportUsage { reports } => {
+                dated(Kind::ReportUsage, REPORT).since_if(reports.is_from_agent, RULES_17, AGENT_REPORTS)
+            }
+            Command::ReportLateUsage { is_from_agent, .. } => dated(Kind::ReportLateUsage, REPORT)
+                .since(RULES_10, "late usage")
+                .since_if(*is_from_agent, RULES_17, AGENT_REPORTS),
             Command::ReportNotices(_) => dated(Kind::ReportNotices, REPORT).since(RULES_11, "reporting notices"),
             Command::AdjustUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_9, "adjusting usage"),
             Command::CorrectUsage(_) => {

@@ -53,6 +53,8 @@ pub const MAX_OPEN_EPOCHS: usize = 16;
 pub const MAX_CLOSED_EPOCHS: usize = 64;
 /// Time for which a `report_id` is remembered.
 pub const REPORT_ID_MEMORY_MS: u64 = 3_600_000;
+/// Maximum time by which a report may be dated ahead. A script may stamp today with noon UTC in any time zone.
+pub const MAX_TIME_LEAD_MS: u64 = 2 * 86_400_000;
 /// Maximum number of report ids in the whole cluster before rules version 8.
 pub const MAX_REPORT_IDS_BEFORE_RULES_8: usize = 1_000_000;
 
@@ -136,6 +138,10 @@ pub enum ReportRefusal {
     /// The report's day no longer accepts ordinary reports, and the cluster has discarded the sequence numbers that
     /// would show whether it is a duplicate.
     Forgotten,
+    /// A different report has been counted under this sequence number.
+    Conflict,
+    /// The report's time is more than [`MAX_TIME_LEAD_MS`] ahead.
+    TooNew,
 }
 
 /// The status of one report.
@@ -175,6 +181,9 @@ pub struct Epoch {
     pub closed_to: Option<u64>,
     /// Time of the epoch's last report.
     pub last: Moment,
+    /// The bytes of the report with the highest sequence. `None` if it was counted before rules version 17.
+    #[serde(skip)]
+    pub highest_bytes: Option<u64>,
 }
 
 /// Epochs of a slave. Nearly every slave has exactly one, and each report copies it, so it is stored inline.

@@ -105,5 +105,7 @@ pub(in crate::domain) fn respelled(
     for (at, name) in corrections {
         all[at].slave = name;
     }
-    Some(all.into())
+    let mut batch = ReportBatch::from(all);
+    batch.is_from_agent = reports.is_from_agent;
+    Some(batch)
 }

@@ -81,6 +81,7 @@ pub(in crate::domain) enum StoredCommand {
     ReportNotices(ReportNotices),
     AcceptExpiry { licenses: Vec<LicenseId>, undo: bool },
     CorrectUsage(Box<CorrectUsage>),
+    ReportLateUsageOfAgent { reports: Vec<BacklogReport> },
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -147,8 +148,12 @@ conversions! {
         AdjustUsage(inner),
         ReportNotices(inner),
         AcceptExpiry { licenses, undo },
-        CorrectUsage(inner),
-        ReportLateUsage { reports };
+        CorrectUsage(inner);
+
+    [StoredCommand::ReportLateUsage { reports }]
+        <=> [Command::ReportLateUsage { reports, is_from_agent: false }];
+    [StoredCommand::ReportLateUsageOfAgent { reports }]
+        <=> [Command::ReportLateUsage { reports, is_from_agent: true }];
 
     [StoredCommand::CreatePool(PoolCreation { pool, stack, quota, members, description })]
         <=> [Command::CreatePool(CreatePool { pool, stack, quota, members, description, owner: None, policy: None })];

@@ -1,4 +1,4 @@
-//! The encoding of intents. The first byte selects one of three formats: a plain intent, an intent followed by its
+//! The encoding of intents. The first byte selects the format: a plain intent, an intent followed by its
 //! origin, or a batch of usage reports.
 
 use bytes::Bytes;
@@ -25,6 +25,8 @@ struct IntentRef<'a> {
 const INTENT_FORMAT: u8 = 1;
 /// The format number of an intent that is followed by its [`Origin`].
 const ORIGIN_FORMAT: u8 = 4;
+/// The format number of an agent's usage reports, which are otherwise encoded like [`BATCH_FORMAT`].
+const AGENT_BATCH_FORMAT: u8 = 6;
 
 impl Intent {
     /// Encodes the intent for the given rules version, so that the accepting node can send it to the leader.
@@ -45,8 +47,9 @@ impl Intent {
     ) -> Bytes {
         // The reports are already encoded, so they are copied instead of being passed through serde.
         if let Command::ReportUsage { reports } = command {
+            let format = if reports.is_from_agent { AGENT_BATCH_FORMAT } else { BATCH_FORMAT };
             let write = |to: &mut Vec<u8>| {
-                codec::encode_into(BATCH_FORMAT, &(id, actor, key), to);
+                codec::encode_into(format, &(id, actor, key), to);
                 reports.put(to);
             };
             return codec::with_written(write, Bytes::copy_from_slice);
@@ -69,9 +72,9 @@ impl Intent {
     /// not support.
     pub fn decode(bytes: &[u8]) -> Result<Intent, codec::Malformed> {
         let intent: Intent = match bytes.first() {
-            Some(&BATCH_FORMAT) => {
-                let ((id, actor, key), rest) = codec::decode_front(BATCH_FORMAT, bytes)?;
-                let command = Command::ReportUsage { reports: ReportBatch::take(rest)? };
+            Some(&format @ (BATCH_FORMAT | AGENT_BATCH_FORMAT)) => {
+                let ((id, actor, key), rest) = codec::decode_front(format, bytes)?;
+                let command = Command::ReportUsage { reports: ReportBatch::take(rest, format == AGENT_BATCH_FORMAT)? };
                 return Ok(Intent { id, actor, key, command, origin: None });
             }
             Some(&ORIGIN_FORMAT) => {

@@ -12,6 +12,7 @@ use crate::domain::accounting::forgotten;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
+use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::is_uuid;
 use crate::domain::slave::{Epochs, PoolBytes, REPORT_ID_MEMORY_MS, Range, ReportStatus, Slave};
 use crate::domain::state::State;
@@ -68,6 +69,7 @@ pub(super) fn update_slave(state: &mut State, counted: &CountedReport<'_>, day: 
         remember_id(state, report);
     }
 
+    let rules = state.rules;
     let mut has_levels = !report.levels.is_empty();
     let mut before = None;
     let change = if let Some(slave) = state.slaves.reporter_mut(counted) {
@@ -78,12 +80,12 @@ pub(super) fn update_slave(state: &mut State, counted: &CountedReport<'_>, day: 
 
         let slave = Arc::make_mut(slave);
         let change = SlaveChange { placement: Some(slave.placement), ..SlaveChange::default() };
-        slave.add_report(counted, now, day, is_today, change)
+        slave.add_report(counted, rules, now, day, is_today, change)
     } else {
         let id = SlaveId::from(report.slave);
         let mut slave = Slave::new(&id, now);
         let change = SlaveChange { changed_pool: true, ..SlaveChange::default() };
-        let change = slave.add_report(counted, now, day, is_today, change);
+        let change = slave.add_report(counted, rules, now, day, is_today, change);
         state.slaves.add(id, Arc::new(slave));
         change
     };
@@ -147,6 +149,7 @@ impl Slave {
     fn add_report(
         &mut self,
         counted: &CountedReport<'_>,
+        rules: Rules,
         now: Moment,
         day: Day,
         is_today: bool,
@@ -156,6 +159,12 @@ impl Slave {
         self.last_report = now;
         if let Some(sequence) = *sequence {
             sequence::mark_counted(&mut self.epochs, epoch, sequence, now);
+            if rules.refuses_doubtful_reports()
+                && let Some(latest) = self.epochs.last_mut()
+                && latest.highest == sequence
+            {
+                latest.highest_bytes = Some(counted.bytes);
+            }
         }
         if is_today {
             self.add_usage(counted, day, &mut change);
@@ -250,8 +259,8 @@ fn update_pool(state: &mut State, slave: &str, pool: Option<PoolUid>, day: Day, 
 
 /// Updates the time of the slave's last report, if a duplicate counts as a sign of life.
 fn touch(state: &mut State, counted: &CountedReport<'_>) {
-    // A script whose numbering has restarted is billed nothing, and only its silence reveals that. However, a script may
-    // repeat one report to keep its levels from lapsing.
+    // A script whose numbering has restarted is billed nothing, so it must fall silent. However, a script may repeat one
+    // report to keep its levels from lapsing.
     let slave = state.slaves.find(counted.slot, counted.report.slave).slave;
     if state.rules.needs_new_reports() && slave.is_none_or(|slave| level::of_slave(state, slave).is_empty()) {
         return;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::report::{CountedReport, ReportRef};
-use super::{BatchCounter, apply, placement, shape};
+use super::{BatchCounter, apply, conflict, placement, shape};
 use crate::codec;
 use crate::codec::blake3::blake3;
 use crate::domain::account::user::Actor;
@@ -64,7 +64,12 @@ pub struct LateUsageReported {
 
 /// Returns one event for each report, followed by events that close its slave's oldest gaps (ranges of missing sequence
 /// numbers) and epochs (series of sequence numbers), if the slave now has too many.
-pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogReport]) -> Result<Vec<Event>, Refusal> {
+pub(in crate::domain) fn count(
+    state: &State,
+    actor: &Actor,
+    backlog: &[BacklogReport],
+    is_from_agent: bool,
+) -> Result<Vec<Event>, Refusal> {
     if !state.rules.has_late_usage() {
         return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_10 });
     }
@@ -73,8 +78,9 @@ pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogR
     }
 
     let backlog = normalized(state, backlog);
-    let mut counter = BatchCounter::new(state, actor, backlog.len());
-    let mut events = Vec::with_capacity(backlog.len());
+    let mut counter = BatchCounter::new(state, actor, backlog.len(), is_from_agent);
+    let mut results = Vec::with_capacity(backlog.len());
+    let mut closed = Vec::with_capacity(backlog.len());
     for sent in &backlog {
         let mut counted = CountedReport { report: ReportRef::from(&sent.report), ..CountedReport::default() };
         let mut closing_events = counter.count_report(&mut counted);
@@ -88,6 +94,17 @@ pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogR
             }
         }
 
+        results.push(counted);
+        closed.push(closing_events);
+    }
+
+    if counter.may_have_conflicts() {
+        let sent: Vec<_> = backlog.iter().map(|sent| ReportRef::from(&sent.report)).collect();
+        conflict::refuse(state, &sent, &mut results);
+    }
+
+    let mut events = Vec::with_capacity(backlog.len());
+    for ((sent, counted), closing_events) in backlog.iter().zip(results).zip(closed) {
         events.push(result_event(state, actor, sent, counted));
         events.extend(closing_events);
     }
@@ -160,7 +177,10 @@ fn pool_of(state: &State, sent: &BacklogReport) -> Option<PoolUid> {
 fn result_event(state: &State, actor: &Actor, sent: &BacklogReport, mut counted: CountedReport<'_>) -> Event {
     let Report { slave, time, rows, .. } = &sent.report;
     let is_final = time.is_some_and(|time| state.calendar.day_of(time).is_none());
-    if !is_final || counted.status == ReportStatus::Duplicate {
+    // A conflict does not mark its day as incomplete, because a figure has been counted under its number.
+    let is_number_used =
+        matches!(counted.status, ReportStatus::Duplicate | ReportStatus::Refused(ReportRefusal::Conflict));
+    if !is_final || is_number_used {
         return Event::ReportCounted(ReportCounted::from(&counted));
     }
 

@@ -224,7 +224,11 @@ fn malformed() -> Malformed {
 
 /// Usage reports as slaves sent them, in encoded form.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct ReportBatch(EncodedReports);
+pub struct ReportBatch {
+    written: EncodedReports,
+    /// True if an agent has sent the reports (since rules version 17). The intent's format number stores this.
+    pub is_from_agent: bool,
+}
 
 /// Appends reports to a [`ReportBatch`].
 pub struct BatchWriter<'a, 'b> {
@@ -244,13 +248,16 @@ impl<'a> BatchWriter<'a, '_> {
 impl ReportBatch {
     /// Returns a writer, and reserves memory for approximately `reports` reports.
     pub fn write<'a>(&mut self, reports: usize) -> BatchWriter<'a, '_> {
-        self.0.bytes.reserve(reports * REPORT_BYTES);
-        BatchWriter { reports: &mut self.0.count, to: Writer::new(&mut self.0.bytes, reports * NAMES_PER_REPORT) }
+        self.written.bytes.reserve(reports * REPORT_BYTES);
+        BatchWriter {
+            reports: &mut self.written.count,
+            to: Writer::new(&mut self.written.bytes, reports * NAMES_PER_REPORT),
+        }
     }
 
     #[must_use]
     pub const fn len(&self) -> usize {
-        self.0.count
+        self.written.count
     }
 
     #[must_use]
@@ -264,7 +271,7 @@ impl ReportBatch {
             return None;
         }
 
-        let mut from = Reader::new(&self.0.bytes);
+        let mut from = Reader::new(&self.written.bytes);
         let _flags = from.byte()?;
         from.text()
     }
@@ -275,17 +282,17 @@ impl ReportBatch {
     /// Panics if the batch is malformed, which cannot happen for a batch that this module encoded.
     #[must_use]
     pub fn reports(&self) -> CountedReports<'_> {
-        self.0.read(|counted, from| counted.report.read(from).map(|_flags| ())).expect(DECODABLE)
+        self.written.read(|counted, from| counted.report.read(from).map(|_flags| ())).expect(DECODABLE)
     }
 
     /// Appends the part of an encoded intent that follows the header.
     pub(in crate::domain) fn put(&self, to: &mut Vec<u8>) {
-        self.0.put(to);
+        self.written.put(to);
     }
 
     /// Reads the output of `put`.
-    pub(in crate::domain) fn take(bytes: &[u8]) -> Result<ReportBatch, Malformed> {
-        EncodedReports::take(bytes).map(ReportBatch)
+    pub(in crate::domain) fn take(bytes: &[u8], is_from_agent: bool) -> Result<ReportBatch, Malformed> {
+        Ok(ReportBatch { written: EncodedReports::take(bytes)?, is_from_agent })
     }
 }
 
@@ -387,7 +394,7 @@ impl CountedBatch {
     #[must_use]
     pub fn new(reports: &ReportBatch, counted: &[CountedReport<'_>]) -> CountedBatch {
         let uniform = UniformResult::from_reports(counted);
-        let written = if uniform.is_some() { reports.0.clone() } else { encode_each(counted) };
+        let written = if uniform.is_some() { reports.written.clone() } else { encode_each(counted) };
         CountedBatch { written, uniform, slots: counted.iter().map(|counted| counted.slot).collect() }
     }
 

@@ -10,7 +10,8 @@
 //!
 //! 1. `count_reports` in this file decides the result. For each report, `BatchCounter::count_report` checks its form
 //!    (`shape`), whether it was counted before (`sequence`, or its id), its day and the account's limits; then it
-//!    chooses the pool (`placement`) and sets the [`ReportStatus`]. It does not change the state.
+//!    chooses the pool (`placement`) and sets the [`ReportStatus`]. Afterwards, `conflict` refuses the duplicates that
+//!    differ from what was counted. Nothing in this step changes the state.
 //! 2. `apply::apply_reports` adds the result to the state: to the slave, the pool, the stack and the day ([`day`]).
 //!
 //! [`report`] defines the types for a single report, and [`batch`] defines their encoding in the log and the journal.
@@ -18,6 +19,7 @@
 pub(super) mod apply;
 pub mod backlog;
 pub mod batch;
+mod conflict;
 pub mod day;
 pub mod late;
 pub(super) mod legacy;
@@ -51,7 +53,8 @@ use super::slave::spelling::respelled;
 use super::slave::table::{PREFETCHED, SlaveLookup};
 use super::slave::transient::is_transient;
 use super::slave::{
-    MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus, Slave,
+    MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, MAX_TIME_LEAD_MS, REPORT_ID_MEMORY_MS, ReportRefusal,
+    ReportStatus, Slave,
 };
 use super::state::State;
 use super::time::{Day, Moment};
@@ -71,6 +74,11 @@ struct BatchCounter<'s, 'a> {
     pending: PendingCounts<'a>,
     /// True if the intent has several reports. A single report needs no tracking.
     has_several_reports: bool,
+    /// True if conflicts and times far ahead are refused. An agent is exempt, because its host's clock may be wrong, and
+    /// nobody is there to correct its reports.
+    refuses_doubtful: bool,
+    /// True if a report was a duplicate.
+    has_duplicates: bool,
     /// The hashes of the report ids that this intent has counted.
     ids: BTreeSet<u64>,
     /// Total bytes by day. The list stays short, because only reports for recent days are accepted.
@@ -115,13 +123,13 @@ pub(super) fn count_reports<'a>(
     }
 
     let mut counted = reports.reports();
-    let closed = count_all(state, actor, &mut counted);
+    let closed = count_all(state, actor, reports, &mut counted);
 
     // A slave that was not found may exist under another spelling of its GUID. This is rare, so check for it
     // afterwards and count the batch again if necessary.
     if let Some(reports) = respelled(state, reports, &counted) {
         let mut counted = reports.reports();
-        let closed = count_all(state, actor, &mut counted);
+        let closed = count_all(state, actor, &reports, &mut counted);
         return Ok(events(&counted, closed).into());
     }
 
@@ -147,8 +155,13 @@ fn events(counted: &[CountedReport<'_>], closed: Vec<(usize, Event)>) -> Vec<Eve
 
 /// Sets the result of each report in place. If a slave now has too many sequence gaps or epochs, returns the events
 /// that close the excess ones, each with the index of the report that caused it.
-fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) -> Vec<(usize, Event)> {
-    let mut counter = BatchCounter::new(state, actor, reports.len());
+fn count_all(
+    state: &State,
+    actor: &Actor,
+    batch: &ReportBatch,
+    reports: &mut [CountedReport<'_>],
+) -> Vec<(usize, Event)> {
+    let mut counter = BatchCounter::new(state, actor, reports.len(), batch.is_from_agent);
 
     let mut closed = Vec::new();
     let mut number = 0;
@@ -164,12 +177,17 @@ fn count_all(state: &State, actor: &Actor, reports: &mut [CountedReport<'_>]) ->
             number += 1;
         }
     }
+
+    if counter.may_have_conflicts() {
+        let sent: Vec<_> = batch.reports().into_iter().map(|sent| sent.report).collect();
+        conflict::refuse(state, &sent, reports);
+    }
     closed
 }
 
 impl<'s, 'a> BatchCounter<'s, 'a> {
     #[inline]
-    fn new(state: &'s State, actor: &Actor, reports: usize) -> BatchCounter<'s, 'a> {
+    fn new(state: &'s State, actor: &Actor, reports: usize, is_from_agent: bool) -> BatchCounter<'s, 'a> {
         let own_slave = scope::own_slave(state, &actor.user);
         let is_single_slave = !scope::is_fleet(own_slave.as_ref());
         BatchCounter {
@@ -179,9 +197,15 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             own_slave,
             pending: PendingCounts::new(reports),
             has_several_reports: reports > 1,
+            refuses_doubtful: state.rules.refuses_doubtful_reports() && !is_from_agent,
+            has_duplicates: false,
             ids: BTreeSet::new(),
             bytes: Vec::new(),
         }
+    }
+
+    const fn may_have_conflicts(&self) -> bool {
+        self.has_duplicates && self.refuses_doubtful
     }
 
     /// Sets the result of one report. If the slave now has too many sequence gaps or epochs, returns the events that
@@ -239,11 +263,15 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
         // Detect duplicates before checking the age and the limits, which must not refuse a report that was counted.
         if self.is_duplicate(lookup, report)? {
+            self.has_duplicates = true;
             return Ok(None);
         }
 
         let calendar = &self.state.calendar;
         let day = match report.time {
+            Some(time) if self.refuses_doubtful && time > self.state.now.plus_ms(MAX_TIME_LEAD_MS) => {
+                return Err(ReportRefusal::TooNew);
+            }
             Some(time) => calendar.day_of(time).ok_or(ReportRefusal::TooOld)?,
             None => calendar.today,
         };

@@ -82,6 +82,7 @@ pub fn mark_counted(epochs: &mut Epochs, name: &str, sequence: u64, now: Moment)
             closed: Vec::new(),
             closed_to: None,
             last: now,
+            highest_bytes: None,
         });
         return;
     };

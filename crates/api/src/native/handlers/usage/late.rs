@@ -19,8 +19,8 @@ use quartermaster_replica::{Consistency, Reply};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::human;
 
-use super::{next_report, record_metrics, result, translate, with_agent_headers};
-use crate::discovery::{NODES, node_urls};
+use super::{FROM_AGENT, next_report, record_metrics, result, translate, with_agent_headers};
+use crate::discovery::NODES;
 use crate::native::handlers::accounting::period::day_of;
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::schema;
@@ -41,8 +41,9 @@ pub(in crate::native) const CORRECT_BILLS: &str = "correct any bill that you hav
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::Backlog>().await?;
     let reports = with_license_days(&call.view().state, request)?;
+    let is_from_agent = call.head.header(NODES) == Some(FROM_AGENT);
     let response = {
-        let reply = call.submit(Command::ReportLateUsage { reports }, &body).await?;
+        let reply = call.submit(Command::ReportLateUsage { reports, is_from_agent }, &body).await?;
         respond(call, &reply)
     };
 
@@ -50,8 +51,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     if call.head.header(NODES).is_none() {
         return Ok(response);
     }
-    let nodes = node_urls(&call.cx.replica.status().members);
-    with_agent_headers(call, response, &nodes, Consistency::Stale).await
+    with_agent_headers(call, response, Consistency::Stale).await
 }
 
 fn with_license_days(state: &State, request: schema::Backlog) -> Result<Vec<BacklogReport>> {

@@ -1,7 +1,8 @@
 //! `POST /usage`: accepts usage reports, singly or in batches. This is the hot path of the API.
 //!
 //! All reports of a request become one intent. The response has a result for each report, and says when to report next.
-//! If a slave is in violation, its result also lists the features that it must disable.
+//! If a slave is in violation, its result also lists the features that it must disable. A single report that is refused
+//! gets the status 422, so that a script which only checks the status notices it.
 
 pub(crate) mod forecast;
 pub(crate) mod headroom;
@@ -12,6 +13,7 @@ pub(super) mod stream;
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 
+use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::warning::{self, FeatureStatus, Features};
 use quartermaster_core::domain::name::Name;
@@ -38,6 +40,8 @@ use crate::shedding;
 const RESTORED_FROM: &str = "quartermaster-restored-from";
 /// The response header with the number of the last journal record that every retained backup contains.
 const BACKUP: &str = "quartermaster-backup";
+/// The value of the request header [`NODES`] that identifies an agent. Commands ask for the nodes with another one.
+const FROM_AGENT: &str = "?";
 
 /// Handles a JSON body as one batch, and `application/x-ndjson` as a stream.
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
@@ -46,36 +50,33 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     }
 
     let body = call.body.read(&call.head, call.cx.limits.body_bytes).await?;
-    let reports = parse(&body)?;
-    // Agents send this header to ask for the nodes' URLs.
-    if call.head.header(NODES).is_some() {
-        let nodes = node_urls(&call.cx.replica.status().members);
-        return report_of_agent(call, reports, &body, &nodes).await;
-    }
+    let mut reports = parse(&body)?;
+    let asked = call.head.header(NODES);
+    let asks_for_nodes = asked.is_some();
+    reports.is_from_agent = asked == Some(FROM_AGENT);
 
-    // Read the setting now, because submitting releases the call's view.
-    let interval_ms = call.view().state.settings.report_interval_ms;
-    submit(call, reports, &body, |results, next| {
-        write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
-    })
-    .await
-}
-
-/// Handles reports from an agent, and adds the headers that it needs to survive a restore. An agent keeps its reports
-/// until a backup contains them, and resends them to a cluster that was restored without them.
-async fn report_of_agent(call: &mut Call, reports: ReportBatch, body: &[u8], nodes: &str) -> Result {
-    let interval_ms = call.view().state.settings.report_interval_ms;
     // An agent sends an empty request to check whether the cluster was restored, and stale state might not show that.
     let consistency = if reports.is_empty() { Consistency::Linearizable } else { Consistency::Stale };
-    let response = submit(call, reports, body, |results, next| {
-        write::usage_reply(&schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) })
+    // Read the setting now, because submitting releases the call's view.
+    let interval_ms = call.view().state.settings.report_interval_ms;
+    let response = submit(call, reports, &body, |results, next| {
+        let is_refused = matches!(&*results, [result] if result.reason.is_some()) && !is_batch(&body);
+        let status = if is_refused { StatusCode::UNPROCESSABLE_ENTITY } else { StatusCode::OK };
+        let answer = schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) };
+        Response { status, ..write::usage_reply(&answer) }
     })
     .await?;
-    with_agent_headers(call, response, nodes, consistency).await
+
+    if !asks_for_nodes {
+        return Ok(response);
+    }
+    with_agent_headers(call, response, consistency).await
 }
 
-async fn with_agent_headers(call: &mut Call, response: Response, nodes: &str, consistency: Consistency) -> Result {
-    let response = response.with(NODES, nodes);
+/// Adds the headers that an agent needs to survive a restore. It keeps its reports until a backup contains them, and
+/// resends them to a cluster that was restored without them.
+async fn with_agent_headers(call: &mut Call, response: Response, consistency: Consistency) -> Result {
+    let response = response.with(NODES, &node_urls(&call.cx.replica.status().members));
     let view = match call.cx.replica.view(consistency, call.head.deadline).await {
         Ok(view) => view,
         // The reports have been counted, so missing headers must not turn the response into an error.
@@ -114,10 +115,14 @@ fn parse(body: &[u8]) -> Result<ReportBatch> {
     parse_with_serde(body).map(ReportBatch::from)
 }
 
-fn parse_with_serde(body: &[u8]) -> Result<Vec<Report>> {
+fn is_batch(body: &[u8]) -> bool {
     let mut bare = body.iter().filter(|byte| !byte.is_ascii_whitespace());
-    let is_batch = BATCH_PREFIX.iter().all(|expected| bare.next() == Some(expected));
-    let reports = if is_batch { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
+    BATCH_PREFIX.iter().all(|expected| bare.next() == Some(expected))
+}
+
+fn parse_with_serde(body: &[u8]) -> Result<Vec<Report>> {
+    let reports =
+        if is_batch(body) { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
 
     if reports.len() > MAX_REPORTS_PER_INTENT {
         return Err(bad_body(format!(

@@ -80,6 +80,14 @@ fn load(state: &mut State, chunk: Chunk) {
     match chunk {
         Chunk::Frame(_) | Chunk::End => {}
         Chunk::Slaves(slaves) => slaves.into_iter().for_each(|slave| put_slave(state, slave)),
+        Chunk::SlavesWithBytes(slaves) => {
+            for (mut slave, bytes) in slaves {
+                for (epoch, bytes) in Arc::make_mut(&mut slave).epochs.iter_mut().zip(bytes) {
+                    epoch.highest_bytes = bytes;
+                }
+                put_slave(state, slave);
+            }
+        }
         Chunk::PoolUsers(users) => {
             for (pool, id) in users {
                 // Use the slave's own copy of the id, so that both share one allocation.

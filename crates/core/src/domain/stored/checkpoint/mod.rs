@@ -163,7 +163,12 @@ enum Chunk {
     Acceptances(Vec<(LicenseId, Arc<Acceptance>)>),
     /// Expired licenses that have been removed (since rules version 15).
     Predecessors(Vec<Arc<License>>),
+    /// Replaces `Slaves` if any of them has [`EpochBytes`] (since rules version 17).
+    SlavesWithBytes(Vec<(Arc<Slave>, EpochBytes)>),
 }
+
+/// The `highest_bytes` of a slave's epochs, in their order.
+type EpochBytes = Vec<Option<u64>>;
 
 /// Seat data without the large collections.
 #[derive(Debug, Serialize, Deserialize)]
@@ -206,6 +211,7 @@ pub fn digest(state: &State) -> Hash {
 pub fn is_about_slaves(chunk: &[u8]) -> bool {
     let kinds = [
         Chunk::Slaves(Vec::new()),
+        Chunk::SlavesWithBytes(Vec::new()),
         Chunk::PoolUsers(Vec::new()),
         Chunk::ReportIds(Vec::new()),
         Chunk::LevelReporters(Vec::new()),

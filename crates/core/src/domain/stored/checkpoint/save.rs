@@ -18,6 +18,7 @@ use crate::domain::name::{Name, Set};
 use crate::domain::pool::Pools;
 use crate::domain::seat::outage::Outages;
 use crate::domain::seat::state::Seats;
+use crate::domain::slave::Slave;
 use crate::domain::slave::table::Slaves;
 use crate::domain::source::Source;
 use crate::domain::source::survey::LastSurvey;
@@ -77,7 +78,7 @@ pub(super) fn chunks(state: &State) -> Chunks<'_> {
 
     concat([
         Box::new(once_with(|| Chunk::Frame(Box::new(frame(state))))),
-        chunked(slaves.stored().cloned(), Chunk::Slaves),
+        chunked(slaves.stored().cloned(), slave_chunk),
         placement_chunks(placements),
         chunked(report_ids.stored().iter().copied(), Chunk::ReportIds),
         tokens,
@@ -122,6 +123,18 @@ fn frame(state: &State) -> State {
     frame.accounts.tokens = Tokens::default();
     frame.replies = Replies::default();
     frame
+}
+
+fn slave_chunk(slaves: Vec<Arc<Slave>>) -> Chunk {
+    if slaves.iter().flat_map(|slave| &slave.epochs).all(|epoch| epoch.highest_bytes.is_none()) {
+        return Chunk::Slaves(slaves);
+    }
+
+    let with_bytes = |slave: Arc<Slave>| {
+        let bytes = slave.epochs.iter().map(|epoch| epoch.highest_bytes).collect();
+        (slave, bytes)
+    };
+    Chunk::SlavesWithBytes(slaves.into_iter().map(with_bytes).collect())
 }
 
 /// Returns the chunks for revocations, for the licenses that were removed today, and for expiries.
