@@ -415,8 +415,9 @@ groups:
           description: Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#usagedatamissing'
           runbook_text: |
-            The slave's agent cannot read a log or a counter (`unreadable`), or has lost a part of a log (`gap`). `status` and the
-            statement name the cause. [Missing data](statements.md#missing-data) says how to clear each reason. A slave that has
+            The slave's agent cannot read a log or a counter (`unreadable`), or has lost a part of a log (`gap`). A daily script may
+            also have skipped days (`missed`). `status` and the statement
+            name the cause. [Missing data](statements.md#missing-data) says how to clear each reason. A slave that has
             merely stopped reporting raises [SlavesSilent](#slavessilent) instead.
       - alert: SlavesOrphaned
         expr: max by (job, cluster, namespace, service) (quartermaster_slaves{state="orphan"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0

@@ -354,7 +354,7 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(
         MISSING_DATA,
-        "1 while a slave is known to lack data for a recent day (`unreadable` or `gap`), or may lack it (`silent`); absent otherwise.",
+        "1 while a slave is known to lack data for a recent day (`unreadable`, `gap` or `missed`), or may lack it (`silent`); absent otherwise.",
         &["pool", "slave", "reason", "slave_name"],
     ),
     scraped(SLAVE_SILENT, "1 while a slave is silent; absent otherwise.", &["pool", "slave", "slave_name"]),

@@ -26,6 +26,7 @@ mod limits;
 mod lock_outs;
 mod logins;
 mod manual;
+mod missed_days;
 mod missing_data;
 mod moves;
 mod nuix_sessions;

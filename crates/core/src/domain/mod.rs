@@ -236,6 +236,7 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     accounting::correction::forget_old(state);
     accounting::late_usage::forget_old(state);
     accounting::notice::forget_old(state);
+    accounting::missed_days::forget_old(state);
     accounting::forgotten::forget_old(state);
     seat::day_closed(state, closed.day);
 }

@@ -305,5 +305,7 @@ predicates! {
         /// A report is refused if it differs from the one that was counted under its number, or if its time is days
         /// ahead, unless an agent has sent it. Each epoch keeps the bytes of its highest number.
         refuses_doubtful_reports,
+        /// An adjustment settles the days that a daily script has missed, so they can be listed as missing data.
+        tracks_missed_days,
     }
 }

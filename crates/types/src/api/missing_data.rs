@@ -23,6 +23,8 @@ string_enum! {
         Unreadable = "unreadable",
         /// A part of a log or of a counter can no longer be counted.
         Gap = "gap",
+        /// A script that numbers its reports by day has skipped these days.
+        Missed = "missed",
     }
 }
 
@@ -35,7 +37,7 @@ impl MissingReason {
             MissingReason::Silent => false,
             MissingReason::Unreadable => subject != UNMATCHED_WATCHES_SUBJECT,
             MissingReason::Gap => !subject.starts_with(COUNTER_SUBJECT_PREFIX),
-            MissingReason::Other => true,
+            MissingReason::Missed | MissingReason::Other => true,
         }
     }
 }
@@ -55,9 +57,9 @@ pub struct MissingData {
     pub from: Date,
     /// The last day.
     pub to: Date,
-    /// The first path or the counter that is affected, or `its watches` if none matches a file; null for a silent slave.
+    /// The first path or the counter that is affected, or `its watches` if none matches a file; null if no agent has sent it.
     pub path: Option<String>,
-    /// The agent's description of the problem and its remedy; null for a silent slave.
+    /// The agent's description of the problem and its remedy; null if no agent has sent it.
     pub detail: Option<String>,
 }
 
@@ -79,6 +81,7 @@ impl MissingData {
             MissingReason::Unreadable => format!("{detail}, so data may be missing"),
             MissingReason::Gap if self.is_loss() => format!("a part of {path} was not counted: {detail}"),
             MissingReason::Gap => format!("a part of {path} may be missing: {detail}"),
+            MissingReason::Missed => "its daily reports skip these days".to_owned(),
             MissingReason::Other => detail.to_owned(),
         }
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::volume::{self, Volume};
-use super::{Accounting, MAX_DAYS, correction, late_usage, notice};
+use super::{Accounting, MAX_DAYS, correction, late_usage, missed_days, notice};
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
@@ -176,6 +176,7 @@ pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment
     // longer make it count as incomplete.
     late_usage::settle(state, adjustment.target.day, adjustment.target.pool);
     notice::settle(state, adjustment.target.day, adjustment.target.pool);
+    missed_days::settle(state, adjustment.target.day, adjustment.target.pool);
 
     if adjustment.bytes == 0 {
         state.accounting.adjustments.remove(&adjustment.target);

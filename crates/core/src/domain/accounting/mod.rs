@@ -16,6 +16,7 @@ pub(super) mod forgotten;
 pub mod late_usage;
 pub(super) mod legacy;
 pub mod lost;
+pub mod missed_days;
 pub mod notice;
 pub mod seats;
 pub mod volume;
@@ -34,7 +35,7 @@ use serde::{Deserialize, Serialize};
 use volume::Volume;
 use withdrawal::{Meter, Withdrawal};
 
-use super::name::Map;
+use super::name::{Map, Set, SlaveId};
 use super::time::{Day, Moment, WrongDays};
 
 /// Maximum number of days in an archive.
@@ -74,6 +75,9 @@ pub struct Accounting {
     withdrawals: Map<(Day, Meter), Arc<Withdrawal>>,
     /// The final days that a correction has changed, each with the time of the latest change.
     revised_days: Map<Day, Moment>,
+
+    /// The missed days of slaves that an operator has settled. This is empty before rules version 17.
+    settled_days: Set<(Day, SlaveId)>,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -93,6 +97,7 @@ pub(super) enum Part {
     Correction(Arc<Correction>),
     Withdrawal(Arc<Withdrawal>),
     RevisedDay(Day, Moment),
+    SettledDay(Day, SlaveId),
 }
 
 impl Accounting {
@@ -114,6 +119,7 @@ impl Accounting {
             corrections,
             withdrawals,
             revised_days,
+            settled_days,
         } = self;
 
         let [open_seats, open_workers] = open.clone();
@@ -132,7 +138,8 @@ impl Accounting {
             .chain(forgotten)
             .chain(corrections.stored().map(Part::Correction))
             .chain(withdrawals.values().cloned().map(Part::Withdrawal))
-            .chain(revised_days.iter().map(|(day, at)| Part::RevisedDay(*day, *at)));
+            .chain(revised_days.iter().map(|(day, at)| Part::RevisedDay(*day, *at)))
+            .chain(settled_days.iter().map(|(day, slave)| Part::SettledDay(*day, slave.clone())));
         (parts, late_usage, notices)
     }
 
@@ -152,6 +159,7 @@ impl Accounting {
             Part::Correction(correction) => self.corrections.insert(correction),
             Part::Withdrawal(entry) => _ = self.withdrawals.insert((entry.day, entry.meter.clone()), entry),
             Part::RevisedDay(day, at) => _ = self.revised_days.insert(day, at),
+            Part::SettledDay(day, slave) => _ = self.settled_days.insert((day, slave)),
         }
     }
 

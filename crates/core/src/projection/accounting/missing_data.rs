@@ -1,8 +1,9 @@
 //! Lists the slaves whose usage is incomplete in a period, so that bills, renewal advice, `status` and the metrics all
 //! name the same ones.
 //!
-//! There are two sources. In a [notice], an agent says that it could not count an input on certain days. Such a day is
+//! There are two main sources. In a [notice], an agent says that it could not count an input on certain days. Such a day is
 //! listed until an operator settles it for the slave's pool. *Silence* is listed until the slave or its agent reports again.
+//! The days that a daily script has missed are listed like those of a notice.
 //!
 //! Most notices prove a *loss*. The others only mean that data may be missing (see [`MissingReason::is_loss`]), and so does
 //! silence, because a host may have been switched off on purpose.
@@ -14,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::MissingReason;
 
+use super::missed_days;
 use super::statement::Period;
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
 use crate::domain::gate::agent::{Agent, AgentKey, silent_hosts};
@@ -42,7 +44,7 @@ pub struct Shortfall<'a> {
     pub slave: &'a str,
     pub reason: MissingReason,
     pub days: Period,
-    /// `None` for a silent slave.
+    /// `None` for a silent slave, and for missed days.
     pub notice: Option<&'a Notice>,
 }
 
@@ -50,7 +52,7 @@ impl Shortfall<'_> {
     /// Returns true if data is known to be missing, and false if it only may be.
     #[must_use]
     pub fn is_loss(&self) -> bool {
-        self.notice.is_some_and(|notice| self.reason.is_loss(&notice.key.subject))
+        self.reason.is_loss(self.notice.map_or("", |notice| &notice.key.subject))
     }
 
     /// Returns true if this is a gap, and covers one of the days from start to end. The first and the last day of a notice
@@ -74,7 +76,8 @@ pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfal
     let period = Period { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
     let mut reported: Vec<_> = notices.flat_map(|stored| notice_shortfalls(stored, period)).collect();
-    reported.sort_by_key(|shortfall| !shortfall.is_loss());
+    reported.extend(missed_days::in_period(state, period));
+    reported.sort_by_key(|shortfall| (!shortfall.is_loss(), shortfall.slave));
 
     let silent = long_silences(state).into_iter();
     reported.into_iter().chain(silent.filter_map(move |(since, slave)| silence_shortfall(state, slave, since, period)))
@@ -85,9 +88,9 @@ pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfal
 pub fn recent(state: &State) -> Vec<Shortfall<'_>> {
     let mut shortfalls: Vec<_> = in_period(state, recent_period(state)).collect();
     shortfalls.sort_by_key(|shortfall| {
-        let loss = shortfall.notice.filter(|_| shortfall.is_loss());
+        let loss = shortfall.is_loss().then(|| (shortfall.days.to, shortfall.notice.map(|notice| notice.key.since)));
         let is_silence = shortfall.notice.is_none();
-        Reverse((loss.map(|notice| (shortfall.days.to, notice.key.since)), shortfall.days.from, is_silence))
+        Reverse((loss, shortfall.days.from, is_silence))
     });
     shortfalls
 }

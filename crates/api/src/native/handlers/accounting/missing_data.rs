@@ -101,6 +101,9 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
             "if the host has logs, correct its agent's paths; settle any days that stay listed with `usage adjust`"
         }
         MissingReason::Unreadable => "let the agent read it; its usage is then billed",
+        MissingReason::Missed => {
+            "report each of these days with `usage report --late`, or settle it with `usage adjust`"
+        }
         MissingReason::Gap if !shortfall.is_loss() => {
             "if logs were shipped in that time, add an estimate with `usage adjust`"
         }
