@@ -58,7 +58,8 @@ fn respond(request: &MockRequest, cluster: &Mutex<Counted>) -> Reaction {
     if request.line().starts_with("POST /api/v1/headroom") {
         let now = Timestamp::from_millis(now_ms());
         let headroom = json!({
-            "now": now, "day": now.0.date_naive(), "day_ends": now, "pools": {}, "slaves": {}, "patterns": {}, "denied": [],
+            "now": now, "day": now.0.date_naive().to_string(), "day_ends": now,
+            "pools": {}, "slaves": {}, "patterns": {}, "denied": [],
         });
         return Reaction::respond(200, headroom.to_string());
     }
