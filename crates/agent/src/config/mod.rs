@@ -40,7 +40,7 @@ const SPOOL_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=512 << 20;
 /// Names of compressed files and archives. They are not measured by default, which saves opening them.
 pub(crate) const COMPRESSED_NAMES: [&str; 11] =
     ["*.gz", "*.bz2", "*.xz", "*.zst", "*.zip", "*.lz4", "*.lzma", "*.Z", "*.7z", "*.tgz", "*.tar"];
-/// Names of editors' temporary files, which are excluded by default.
+/// Names of editors' temporary files, which are always excluded.
 const EDITOR_NAMES: [&str; 2] = [".*.sw[a-p]", "#*#"];
 /// Maximum length of a sourcetype, source, host or index in the cluster, in bytes.
 pub(crate) const MAX_LABEL_BYTES: usize = 4_096;
@@ -143,7 +143,7 @@ pub struct WatchSettings {
     /// The index name to report. [default: the top-level setting]
     pub index: Option<String>,
     /// Patterns for files to ignore, matched against the file name, or against the full path if they contain `/`.
-    /// Setting this key replaces the default. [default: archives, compressed files, and editors' temporary files]
+    /// Vim's swap files and Emacs's auto-save files are always ignored. [default: archives and compressed files]
     pub exclude: Option<Vec<String>>,
     /// Whether to count compressed files and archives, using their size on disk. [default: false, unless `exclude` is
     /// set and `path` ends in an extension such as `.gz`]
@@ -397,7 +397,8 @@ impl Watch {
 
         let parse = |text: &str| Glob::parse(text).map_err(|error| refused(error.to_string()));
         let sourcetypes = sourcetypes.into_iter().map(|(pattern, name)| Ok((parse(&pattern)?, name)));
-        let exclude = watch.exclude.clone().unwrap_or_else(|| default_exclusions(&watch));
+        let mut exclude = watch.exclude.clone().unwrap_or_else(|| default_exclusions(&watch));
+        exclude.extend(EDITOR_NAMES.map(str::to_owned));
         let exclude =
             exclude.iter().map(|text| Ok(Exclusion { pattern: parse(text)?, is_for_path: text.contains('/') }));
         let has_compressed_name =
@@ -461,7 +462,7 @@ impl Watch {
 
 fn default_exclusions(watch: &WatchSettings) -> Vec<String> {
     let compressed = if watch.count_compressed == Some(true) { &[][..] } else { &COMPRESSED_NAMES[..] };
-    compressed.iter().chain(&EDITOR_NAMES).map(|name| (*name).to_owned()).collect()
+    compressed.iter().map(|name| (*name).to_owned()).collect()
 }
 
 fn is_name(name: &str) -> bool {
@@ -511,6 +512,10 @@ mod tests {
         assert!(app.covers(Path::new("/var/log/app/x/a.log")) && !app.covers(Path::new("/var/log/app/a.log.gz")));
         assert!(srv.covers(Path::new("/srv/a.log")) && !srv.covers(Path::new("/srv/a/debug.log")));
         assert!(!srv.covers(Path::new("/srv/tmp/a.log")) && srv.existing == Some(Existing::Count));
+        for name in ["/srv/.a.log.swp", "/srv/#a.log#"] {
+            assert!(app.excludes(Path::new(name)) && srv.excludes(Path::new(name)), "{name}");
+        }
+        assert!(!srv.excludes(Path::new("/srv/a.swp")) && !srv.excludes(Path::new("/srv/#1.log")));
         assert_eq!(app.existing, Some(Existing::Skip));
         assert_eq!(srv.label(Path::new("/srv/a.log")).host, "other");
     }
