@@ -57,8 +57,8 @@ pub struct AgentSettings {
     /// Slave id; changing it keeps the offsets [default: the id in the state directory, or else the host name]
     #[arg(long, value_name = "ID")]
     pub slave: Option<String>,
-    /// Directory for the agent's state, including usage that has not been reported yet; each agent needs its own. A
-    /// relative path is resolved against the current directory, even in a configuration file. Required.
+    /// Directory for the agent's state, including usage that has not been reported yet; each agent needs its own.
+    /// Required.
     #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
     /// Host name to include in reports [default: this machine's name]
@@ -125,6 +125,10 @@ pub struct AgentSettings {
     /// The license servers to read.
     #[arg(skip)]
     pub source: Vec<SourceSettings>,
+    /// The file's `state_dir` as it is written, if that is relative.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub relative_state_dir: Option<PathBuf>,
 }
 
 /// One `[[watch]]` table of the file.
@@ -243,8 +247,7 @@ pub struct AgentConfig {
 }
 
 impl AgentSettings {
-    /// Reads a TOML file. The paths of its watches are relative to its directory. Those in top-level keys are
-    /// relative to the current directory.
+    /// Reads a TOML file. The paths in it are relative to its directory.
     ///
     /// # Errors
     /// Fails if the file cannot be read, or has an unknown setting.
@@ -257,6 +260,8 @@ impl AgentSettings {
         for watch in &mut settings.watch {
             paths::make_absolute(watch, path).map_err(|reason| failed(format!("watch {}: {reason}", watch.path)))?;
         }
+        settings.relative_state_dir = settings.state_dir.clone().filter(|directory| directory.is_relative());
+        paths::make_files_absolute(&mut settings, path).map_err(failed)?;
         Ok(settings)
     }
 
@@ -266,6 +271,11 @@ impl AgentSettings {
     pub fn over(self, fallback: AgentSettings) -> AgentSettings {
         AgentSettings {
             slave: self.slave.or(fallback.slave),
+            relative_state_dir: if self.state_dir.is_some() {
+                self.relative_state_dir
+            } else {
+                fallback.relative_state_dir
+            },
             state_dir: self.state_dir.or(fallback.state_dir),
             host: self.host.or(fallback.host),
             index: self.index.or(fallback.index),
@@ -300,6 +310,9 @@ impl AgentSettings {
         let Some(state_dir) = self.state_dir else {
             return refused("state_dir is required: set it in the configuration file or with --state-dir".to_owned());
         };
+        if let Some(written) = &self.relative_state_dir {
+            paths::check_no_other_state(written, &state_dir).map_err(AgentError::config)?;
+        }
         for (setting, name) in [("slave", &self.slave), ("pool", &self.pool)] {
             if let Some(name) = name.as_ref().filter(|name| !is_name(name)) {
                 return refused(format!(

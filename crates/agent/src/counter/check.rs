@@ -47,7 +47,8 @@ pub async fn check_counters(settings: AgentSettings) -> Result<CheckedCounters, 
     let own_slave = settings.slave.clone().or_else(stored_slave);
 
     // A check needs no state directory, but the settings are only valid with one.
-    let config = AgentSettings { state_dir: Some(Default::default()), ..settings }.decide()?;
+    let config =
+        AgentSettings { state_dir: Some(Default::default()), relative_state_dir: None, ..settings }.decide()?;
     if config.counters.is_empty() {
         return Err(AgentError::config("the configuration has no [[counter]]"));
     }

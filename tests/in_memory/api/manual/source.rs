@@ -11,25 +11,29 @@ pub(super) fn read(file: &str) -> String {
 }
 
 /// Returns the name and doc comment of each field or variant of an item such as `struct Settings`. A field that serde
-/// renames has its new name.
+/// renames has its new name, and one that it skips is left out.
 pub(super) fn members(code: &str, item: &str) -> Vec<(String, String)> {
     let (_, body) = code.split_once(&format!(" {item} {{\n")).unwrap_or_else(|| panic!("`{item}` not found"));
     let mut members = Vec::new();
     let mut comment = Vec::new();
     let mut renamed = None;
     let mut is_in_attribute = false;
+    let mut is_skipped = false;
     for line in body.lines().map(str::trim).take_while(|line| *line != "}") {
         if let Some(text) = line.strip_prefix("///") {
             comment.push(text.trim());
         } else if is_in_attribute || line.starts_with("#[") {
             is_in_attribute = !line.ends_with(']');
+            is_skipped |= line == "#[serde(skip)]";
             if let Some((_, rest)) = line.split_once("rename = \"") {
                 renamed = rest.split('"').next();
             }
         } else if line.starts_with(char::is_alphabetic) {
             let declared = line.split([':', ',']).next().and_then(|start| start.rsplit(' ').next());
             let name = renamed.take().or(declared).expect("a member has a name");
-            members.push((name.to_owned(), comment.join(" ")));
+            if !std::mem::take(&mut is_skipped) {
+                members.push((name.to_owned(), comment.join(" ")));
+            }
             comment.clear();
         }
     }
