@@ -35,6 +35,13 @@ pub(crate) struct Usage {
     pub(crate) bytes: u64,
     pub(crate) from_ms: u64,
     pub(crate) to_ms: u64,
+    /// True if an earlier state directory may have reported some of the bytes, although their origin is `Watched`.
+    pub(crate) may_overlap: bool,
+}
+
+/// Estimates how many bytes were written until `at_ms`, if all of them were written evenly from `from_ms` to `to_ms`.
+pub(crate) fn bytes_until(bytes: u64, from_ms: u64, to_ms: u64, at_ms: u64) -> u64 {
+    (u128::from(bytes) * u128::from(at_ms - from_ms) / u128::from(to_ms - from_ms)) as u64
 }
 
 impl Usage {
@@ -85,8 +92,7 @@ impl<'a> Divider<'a> {
         bounds.push(from_ms);
 
         // Each share is the difference between two running totals, so rounding loses no byte.
-        let bytes_until =
-            |at_ms: u64| (u128::from(bytes) * u128::from(at_ms - from_ms) / u128::from(to_ms - from_ms)) as u64;
+        let bytes_until = |at_ms: u64| bytes_until(bytes, from_ms, to_ms, at_ms);
         let share = |&[end, start]: &[u64; 2]| {
             // The middle of a day keeps its date if the time zone is changed. Without a zone, a period can include a
             // midnight, and its start keeps old bytes away from today's budget.
@@ -123,8 +129,15 @@ mod tests {
         let zone = Zone::named("America/New_York");
         let [from_ms, to_ms] = ["2026-03-06T18:00:00-05:00", "2026-03-10T02:00:00-04:00"]
             .map(|text| Timestamp(text.parse().unwrap()).millis());
-        let all =
-            [Usage { owner: None, origin: Origin::Watched, label: Label::default(), bytes: 79_000, from_ms, to_ms }];
+        let all = [Usage {
+            owner: None,
+            origin: Origin::Watched,
+            label: Label::default(),
+            bytes: 79_000,
+            from_ms,
+            to_ms,
+            may_overlap: false,
+        }];
 
         let day = |at_ms: u64| zone.local(Timestamp::from_millis(at_ms)).day();
         let shares = Divider::new(Some(&zone), &all, weight, to_ms).shares(&all[0]);

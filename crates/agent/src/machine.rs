@@ -73,6 +73,12 @@ pub(crate) fn file_times(metadata: &Metadata) -> FileTimes {
     })
 }
 
+/// Returns the id of the operating system's installation, which differs between machines that were started from one
+/// image. It is empty if there is none, as in most containers.
+pub(crate) fn machine_id() -> String {
+    std::fs::read_to_string("/etc/machine-id").unwrap_or_default()
+}
+
 pub(crate) fn random() -> Uuid {
     simulated(|machine| Uuid::from_u128(machine.random())).unwrap_or_else(Uuid::new_v4)
 }

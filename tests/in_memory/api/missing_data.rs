@@ -255,3 +255,21 @@ async fn invalid_or_too_many_notices_are_refused() {
         estate.ask_as("single", status, "POST notices", json!({"notices": notices})).await;
     }
 }
+
+#[tokio::test]
+async fn a_denial_stays_in_the_pool_of_its_user_and_other_teams_cannot_withdraw_it() {
+    let estate = healthy_site().await;
+    estate.reporter("db", Some("db-*")).await;
+    let mut denial = notice("shop-9", "unreadable");
+    denial["subject"] = json!("the usage of shop-9");
+
+    assert_eq!(send(&estate, denial.clone()).await["denied"], json!([]));
+    let expected = ["web-* web unreadable 2026-11-22 2026-11-24"];
+    assert_eq!(listed(&estate).await, expected);
+
+    denial["withdrawn"] = json!(true);
+    estate.ask_as("db", 200, "POST notices", json!({"notices": [denial]})).await;
+    assert_eq!(listed(&estate).await, expected);
+    send(&estate, denial).await;
+    assert!(listed(&estate).await.is_empty());
+}

@@ -103,6 +103,33 @@ fn copied_agent_state_reports_only_new_bytes() {
 }
 
 #[test]
+fn a_relative_state_directory_is_beside_the_file_and_losing_it_bills_nothing_again() {
+    let cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    let text = fs::read_to_string(&agent.config).expect("read");
+    let relative = text.replace(&format!("{}/", agent.state.parent().expect("a directory").display()), "");
+    fs::write(&agent.config, relative).expect("written");
+    let elsewhere = cluster.path("elsewhere");
+    fs::create_dir(&elsewhere).expect("created");
+
+    agent.append("a.log", 500);
+    for directory in [&elsewhere, &cluster.path("")] {
+        agent.command("--once").current_dir(directory).run().succeeds();
+        assert_eq!((cluster.used(DEFAULT_POOL), agent.counted()), (agent.written, Ok(agent.written)));
+    }
+
+    let other = elsewhere.join("agent");
+    fs::rename(&agent.state, &other).expect("moved");
+    let refusal = agent.command("--once").current_dir(&elsewhere).run().exits(2).stderr();
+    assert!([&agent.state, &other].iter().all(|path| refusal.contains(&*path.to_string_lossy())), "{refusal}");
+
+    // A flag overrides the file, and names a state that is new.
+    agent.append("b.log", 70);
+    agent.command("--once --state-dir new").current_dir(&elsewhere).run().succeeds();
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written);
+}
+
+#[test]
 fn an_agent_with_a_wrong_password_does_not_lock_itself_out() {
     let cluster = Cluster::licensed(1);
     let mut agent = Agent::new(&cluster);

@@ -74,10 +74,47 @@ fn names_a_machine(host: &str) -> bool {
 }
 
 impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
+    /// Learns what the first measurement needs: the cluster's time zone, the slave's id and epoch, and what an earlier
+    /// state directory has reported.
+    pub(super) async fn prepare(&self) -> Result<(), AgentError> {
+        self.ask_for_zone().await?;
+        Box::pin(self.check_host_name()).await?;
+
+        let has_measured = false;
+        self.renew_epochs(has_measured).await?;
+        Box::pin(self.ask_for_predecessor()).await
+    }
+
+    fn host(&self) -> String {
+        self.configured_host.clone().unwrap_or_else(hostname)
+    }
+
+    pub(super) async fn renew_epochs(&self, has_measured: bool) -> Result<(), AgentError> {
+        let host = self.host();
+        self.with_meter(move |meter| meter.renew_epochs(&host, has_measured, now_ms())).await
+    }
+
+    /// Asks when the same watches were last reported. Without an answer, existing content counts as on a new host.
+    async fn ask_for_predecessor(&self) -> Result<(), AgentError> {
+        let question = with_lock(&self.meter, |meter| meter.predecessor_question(now_ms())).await?;
+        let Some((hash, slaves)) = question else { return Ok(()) };
+
+        // The answer is an age, so the two clocks need not agree.
+        let mut reported_ms = None;
+        for slave in slaves {
+            let response = timeout(MAX_ANSWER_WAIT, self.connection.lock().await.watches_idle_ms(&slave, &hash)).await;
+            let Ok(Ok(idle_ms)) = response else { return Ok(()) };
+            reported_ms = reported_ms.max(idle_ms.map(|idle_ms| now_ms().saturating_sub(idle_ms)));
+        }
+
+        let Some(reported_ms) = reported_ms else { return Ok(()) };
+        self.with_meter(move |meter| meter.follow_predecessor(reported_ms)).await
+    }
+
     /// Takes the host name as the slave's id if that is safe, and otherwise leaves a notice for `status`. No report may be
     /// under way.
     pub(super) async fn check_host_name(&self) -> Result<(), AgentError> {
-        let host = self.configured_host.clone().unwrap_or_else(hostname);
+        let host = self.host();
         let name = host.clone();
         let differs = with_lock(&self.meter, move |meter| meter.differs_from_host(&name)).await?;
 
@@ -117,8 +154,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         Ok(())
     }
 
-    /// Sends an empty report for each indexer, for the same reason.
-    pub(super) async fn show_indexers_alive(&self) -> Result<(), AgentError> {
+    /// Sends an empty report for each indexer, for the same reason, and the one that announces a new epoch.
+    pub(super) async fn send_empty_reports(&self) -> Result<(), AgentError> {
         self.ask_for_forgotten_indexers().await?;
         self.with_meter(|meter| meter.seal_indexers(now_ms())).await?;
         if let Err(error) = self.send_all().await {

@@ -129,8 +129,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Also fails if the port for probes cannot be opened.
     pub async fn run(&self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
         let listener = probes::listen(self.metrics_listen).await?;
-        self.ask_for_zone().await?;
-        Box::pin(self.check_host_name()).await?;
+        self.prepare().await?;
 
         let work = async {
             self.measure().await?;
@@ -184,8 +183,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Fails if the cluster did not count every report, a counter or a source was not read, the gate was not
     /// updated, or the spool failed.
     pub async fn once(&self) -> Result<(), AgentError> {
-        self.ask_for_zone().await?;
-        Box::pin(self.check_host_name()).await?;
+        self.prepare().await?;
         let scraped = match self.scrape_all().await? {
             0 => Ok(()),
             failed => Err(AgentError::new(format!("cannot scrape {}", counted(failed as u64, "counter")))),
@@ -210,10 +208,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         if delivered.is_ok() && is_idle {
             self.show_sign_of_life().await?;
         }
-        if delivered.is_ok() && self.measures {
-            Box::pin(self.show_indexers_alive()).await?;
-        }
         self.send_notices_once().await?;
+
+        // This follows the notices, or the new epoch would look like an earlier agent's report of the same content.
+        if delivered.is_ok() && self.measures {
+            let has_measured = true;
+            self.renew_epochs(has_measured).await?;
+            Box::pin(self.send_empty_reports()).await?;
+        }
         delivered
     }
 
@@ -327,6 +329,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 Box::pin(self.check_host_name()).await?;
                 next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
             }
+            let has_measured = true;
+            self.renew_epochs(has_measured).await?;
 
             // In a heartbeat round, the slaves of idle teams may get empty reports as a sign of life. Such rounds are
             // at least half a report interval apart, so that rounds in quick succession do not repeat those reports.

@@ -191,6 +191,8 @@ pub struct Watch {
     /// File name patterns with their sourcetypes. The first match wins.
     sourcetypes: Vec<(Glob, String)>,
     exclude: Vec<Exclusion>,
+    /// The `exclude` setting as it is written.
+    pub(crate) exclusions: Vec<String>,
     has_default_exclude: bool,
     pub(crate) count_compressed: bool,
     /// True if the path names only compressed files, all of which the default exclusions leave out.
@@ -423,6 +425,7 @@ impl Watch {
             label,
             sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
             exclude: exclude.collect::<Result<_, AgentError>>()?,
+            exclusions: watch.exclude.clone().unwrap_or_default(),
             has_default_exclude: watch.exclude.is_none(),
             count_compressed: watch.count_compressed.unwrap_or(has_compressed_name),
             needs_count_compressed: has_compressed_name
@@ -438,6 +441,16 @@ impl Watch {
     /// Returns true if the watch reads Splunk license usage logs.
     pub(crate) fn is_usage_log(&self) -> bool {
         self.format == Some(WatchFormat::LicenseUsage)
+    }
+
+    /// Returns the key of the watch in the agent's state. A plain watch and one of usage logs can have the same path.
+    pub(crate) fn key(&self) -> String {
+        if self.is_usage_log() { format!("license usage in {}", self.name) } else { self.name.clone() }
+    }
+
+    /// Returns the key for the time up to which an earlier state directory has reported the watch.
+    pub(crate) fn reported_key(&self) -> String {
+        format!("last report of {}", self.key())
     }
 
     /// Returns true if a file or directory is excluded.

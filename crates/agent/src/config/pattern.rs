@@ -5,8 +5,9 @@
 //! `[…]` and `{…}`.
 
 use std::ffi::OsStr;
+use std::fs::{self, Metadata};
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use crate::config::glob::{Glob, PatternError, expand, has_brackets};
 
@@ -37,6 +38,17 @@ impl Pattern {
         let expanded = if has_brackets(text) { expand(text)? } else { Vec::new() };
         let expanded = expanded.iter().map(|text| parts(text, Glob::as_expanded)).collect::<Result<_, _>>()?;
         Ok(Pattern { written, expanded })
+    }
+
+    /// Returns the directories that exist and hold all matching files. For `/srv/*/app.log`, that is `/srv`.
+    pub(crate) fn directories(&self) -> impl Iterator<Item = Metadata> {
+        [&self.written].into_iter().chain(&self.expanded).filter_map(|parts| {
+            let names = parts.iter().map_while(|part| if let Part::Name(name) = part { Some(name) } else { None });
+            let path: PathBuf =
+                [OsStr::new("/")].into_iter().chain(names.map(|name| OsStr::from_bytes(name))).collect();
+            let directory = |path: &Path| fs::metadata(path).ok().filter(Metadata::is_dir);
+            directory(&path).or_else(|| directory(path.parent()?))
+        })
     }
 
     /// Returns true if the pattern matches this path or a directory above it.

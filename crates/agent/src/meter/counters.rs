@@ -189,6 +189,7 @@ fn to_usage(rows: &Rows, from_ms: u64, to_ms: u64) -> Vec<Usage> {
                 bytes,
                 from_ms,
                 to_ms,
+                may_overlap: false,
             });
         }
     }

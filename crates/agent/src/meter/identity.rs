@@ -10,6 +10,7 @@ use std::io;
 
 use quartermaster_client::Report;
 use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
+use quartermaster_core::domain::slave::watch_hash::NO_WATCHES;
 use serde::{Deserialize, Serialize};
 
 use crate::error::AgentError;
@@ -45,6 +46,10 @@ pub(crate) struct Identity {
     source: IdSource,
     /// The former ids that are still in the spool.
     former: BTreeSet<String>,
+    /// The host name at the agent's last run.
+    pub(super) host: Option<String>,
+    /// The last time at which the agent began an epoch because a watched directory had changed.
+    pub(super) renewed_ms: Option<u64>,
 }
 
 impl Identity {
@@ -78,6 +83,11 @@ impl Meter {
     pub(crate) fn differs_from_host(&self, host: &str) -> bool {
         let is_chosen = matches!(&self.identity.source, IdSource::Setting { host: known, .. } if known == host);
         self.is_slave && self.state().slave != host && !is_chosen
+    }
+
+    /// Returns true if the state was last used under another host name.
+    pub(super) fn is_renamed(&self, host: &str) -> bool {
+        self.identity.host.as_ref().map_or_else(|| self.differs_from_host(host), |known| known != host)
     }
 
     /// Returns true if the id is known to come from the host name. Older agent versions did not record that.
@@ -127,7 +137,7 @@ impl Meter {
             if has_never_reported || former.epoch.starts_with(EPOCH_PREFIX) || *name == state.slave {
                 steps.push(Step::ForgottenSlave(name.clone()));
             } else {
-                let epoch = format!("{EPOCH_PREFIX}{}", fresh_id());
+                let epoch = format!("{EPOCH_PREFIX}{NO_WATCHES}.{}", fresh_id());
                 steps.push(Step::Renumbered { epoch, after: former.next }.for_slave(Some(name)));
                 steps.push(Step::Sealed { at_ms: now_ms }.for_slave(Some(name)));
             }
@@ -161,7 +171,7 @@ impl Meter {
         })
     }
 
-    fn update_identity(&mut self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
+    pub(super) fn update_identity(&mut self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
         let mut identity = self.identity.clone();
         change(&mut identity);
         if identity != self.identity {

@@ -5,13 +5,11 @@
 //!
 //! An indexer that the cluster has forgotten gets no empty reports, because they would bring it back.
 
-use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 use quartermaster_types::duration::DAY_MS;
 
 use super::Meter;
 use super::teams::{is_team, is_transient};
 use crate::error::AgentError;
-use crate::machine::fresh_id;
 use crate::spool::state::{AgentState, Step};
 
 /// An indexer is retired once the last log that has it ends this long before the newest log.
@@ -43,8 +41,8 @@ impl Meter {
             let is_recent = recent.iter().any(|seen| seen.has_indexer(name));
             let new_epoch = match (is_transient(indexer), is_recent) {
                 (true, false) => continue,
-                (true, true) => Some(fresh_id()),
-                (false, false) if is_idle => Some(format!("{EPOCH_PREFIX}{}", fresh_id())),
+                (true, true) => Some(self.new_epoch(false)),
+                (false, false) if is_idle => Some(self.new_epoch(true)),
                 (false, _) => None,
             };
 
@@ -60,7 +58,7 @@ impl Meter {
         self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
     }
 
-    fn indexers(&self) -> impl Iterator<Item = (&String, &AgentState)> {
+    pub(super) fn indexers(&self) -> impl Iterator<Item = (&String, &AgentState)> {
         self.state().others.iter().filter(|(name, _)| !is_team(name) && !self.identity.is_former(name))
     }
 }

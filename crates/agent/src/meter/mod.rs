@@ -10,10 +10,12 @@
 
 pub(crate) mod backlog;
 pub(crate) mod counters;
+mod epochs;
 mod identity;
 mod indexers;
 pub(crate) mod notices;
 mod outages;
+mod predecessor;
 pub(crate) mod resending;
 pub(crate) mod sending;
 pub(crate) mod teams;
@@ -26,6 +28,7 @@ use crate::config::Watch;
 use crate::dating::{Divider, SLOT_MS, Usage};
 use crate::error::AgentError;
 use crate::meter::backlog::Backlog;
+use crate::meter::epochs::WatchHash;
 use crate::meter::identity::Identity;
 use crate::meter::notices::Notices;
 use crate::meter::resending::Resending;
@@ -90,7 +93,11 @@ pub(crate) struct Meter {
     usage_logs: UsageLogs,
     /// The idle indexers that the cluster did not know when it last answered.
     pub(crate) forgotten_indexers: BTreeSet<String>,
-    watch_names: Vec<String>,
+    watches: Vec<Watch>,
+    /// The hash for new epochs; `None` if there are no watches.
+    watch_hash: Option<WatchHash>,
+    /// True once the cluster has counted a report that this process was the first to send.
+    has_counted_new_report: bool,
     /// The latest scrape of each counter, by key.
     scrapes: BTreeMap<String, counters::LatestScrape>,
     /// The names of the counters' metrics.
@@ -107,8 +114,7 @@ pub(crate) struct Meter {
 
 impl Meter {
     pub(crate) fn new(spool: Spool, watches: Vec<Watch>, pool: Option<String>, spool_bytes: u64) -> Meter {
-        let watch_names = watches.iter().map(|watch| watch.name.clone()).collect();
-        let (logs, files): (Vec<_>, Vec<_>) = watches.into_iter().partition(Watch::is_usage_log);
+        let (logs, files): (Vec<_>, Vec<_>) = watches.iter().cloned().partition(Watch::is_usage_log);
         let cluster = KnownCluster::open(spool.disk().clone());
         Meter {
             kept: RetainedReports::open(spool.disk().clone(), spool_bytes, cluster.resend_to()),
@@ -126,7 +132,9 @@ impl Meter {
             request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
             forgotten_indexers: BTreeSet::new(),
-            watch_names,
+            watches,
+            watch_hash: None,
+            has_counted_new_report: false,
             scrapes: BTreeMap::new(),
             metrics: BTreeSet::new(),
             active_ms: BTreeMap::new(),

@@ -12,12 +12,11 @@ use std::sync::Arc;
 
 use chrono::{DateTime, SecondsFormat};
 use quartermaster_client::{BacklogReport, ClientError, Delivery, LeftClusters, Report, ReportResult};
-use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 
 use crate::error::AgentError;
-use crate::machine::fresh_id;
 use crate::meter::Meter;
 use crate::meter::backlog::{LateUsage, TooOld};
+use crate::meter::teams::is_transient;
 use crate::scan::result::row;
 use crate::spool::origin::Origin;
 use crate::spool::state::{AgentState, SealedReport, Step, total};
@@ -61,9 +60,10 @@ impl Batch {
         !self.backlog.is_empty()
     }
 
-    /// Returns true if this request is the first to carry that sequence number of a slave.
-    fn is_first_with(&self, owner: Option<&String>, sequence: u64) -> bool {
-        self.sent_before.get(&owner.cloned()).is_some_and(|sent| sequence > *sent)
+    /// Returns true if this request is the first to carry that sequence number of a slave's current epoch.
+    fn is_first_with(&self, state: &AgentState, owner: Option<&String>, epoch: &str, sequence: u64) -> bool {
+        let is_current_epoch = state.slave_state(owner).is_some_and(|slave| slave.epoch == epoch);
+        is_current_epoch && self.sent_before.get(&owner.cloned()).is_some_and(|sent| sequence > *sent)
     }
 }
 
@@ -200,13 +200,14 @@ impl Meter {
             let owner = owner.as_ref();
             let epoch = report.epoch.clone().unwrap_or_default();
             let sequence = report.sequence.unwrap_or_default();
-            let is_current_epoch = self.state().slave_state(owner).is_some_and(|slave| slave.epoch == epoch);
-            let is_first_attempt = !*repeated && is_current_epoch && batch.is_first_with(owner, sequence);
+            let is_first_attempt = !*repeated && batch.is_first_with(self.state(), owner, &epoch, sequence);
 
             let action = verdict(result, report, is_first_attempt);
+            self.notices.note_result(&report.slave, result);
             let is_set_aside = action == Verdict::SetAside && self.set_aside(report, result)?;
             match action {
                 Verdict::Counted => {
+                    self.has_counted_new_report |= is_first_attempt;
                     self.note_existing_content(owner, report, now_ms);
                     kept.extend(self.to_keep(owner, report, now_ms));
                     steps.push(Step::Counted { epoch, sequence }.for_slave(owner));
@@ -245,7 +246,7 @@ impl Meter {
         // Reports that were not counted can be treated as never sent, unless the client had to repeat the request. In
         // that case, an earlier attempt may still be counted.
         if !*repeated {
-            steps.extend(self.reset_uncounted(batch, &used_by_clone));
+            steps.extend(self.reset_uncounted(batch, &used_by_clone, now_ms));
             if !used_by_clone.is_empty() {
                 outcome = ResponseOutcome::Retry;
             }
@@ -265,14 +266,21 @@ impl Meter {
 
     /// Returns the steps that mark a request's remaining reports as unsent, because their results show that they were not
     /// counted. A slave whose sequences another copy of this state has `taken` begins a new epoch.
-    fn reset_uncounted(&self, batch: &Batch, taken: &BTreeMap<Option<&String>, BTreeSet<u64>>) -> Vec<Step> {
+    fn reset_uncounted(
+        &mut self,
+        batch: &Batch,
+        taken: &BTreeMap<Option<&String>, BTreeSet<u64>>,
+        now_ms: u64,
+    ) -> Vec<Step> {
         let mut steps = Vec::new();
         for (owner, before) in &batch.sent_before {
             let owner = owner.as_ref();
             steps.push(Step::Sent(*before).for_slave(owner));
-            if let Some((slave, taken)) = self.state().slave_state(owner).zip(taken.get(&owner)) {
+            if let Some((slave, taken)) = self.spool.state().slave_state(owner).zip(taken.get(&owner)) {
                 log_copy(slave, taken);
-                steps.push(Step::Renumbered { epoch: next_epoch(slave), after: *before }.for_slave(owner));
+                let epoch = self.new_epoch(is_transient(slave));
+                self.notices.note_restored(slave, *before, &epoch, self.backlog.zone(), now_ms);
+                steps.push(Step::Renumbered { epoch, after: *before }.for_slave(owner));
             }
         }
         steps
@@ -343,12 +351,6 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
     );
 }
 
-/// Returns a new epoch for a slave. It keeps any `EPOCH_PREFIX`, which tells the cluster not to expect regular reports.
-fn next_epoch(slave: &AgentState) -> String {
-    let prefix = if slave.epoch.starts_with(EPOCH_PREFIX) { EPOCH_PREFIX } else { "" };
-    format!("{prefix}{}", fresh_id())
-}
-
 /// Decides what to do with a report. If `is_first_attempt`, it was never sent before, so no result can refer to an
 /// earlier attempt.
 pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first_attempt: bool) -> Verdict {
@@ -356,11 +358,16 @@ pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first_attempt: 
         return Verdict::Wait;
     }
     match (result.status.as_str(), result.reason.as_deref()) {
-        // The cluster has seen a sequence number that this agent never sent.
-        ("duplicate", _) | (_, Some("gap_closed" | "epoch_closed")) if is_first_attempt => Verdict::Renumber,
+        // The cluster has seen a sequence number that this agent never sent. It only answers `conflict` if a proxy
+        // has dropped the header that identifies agents.
+        ("duplicate", _) | (_, Some("gap_closed" | "epoch_closed" | "conflict")) if is_first_attempt => {
+            Verdict::Renumber
+        }
         _ if result.is_counted() => Verdict::Counted,
         (_, Some("too_old")) if report.time.is_some() => Verdict::TooOld,
-        (_, Some("gap_closed" | "epoch_closed" | "forgotten" | "malformed" | "overflow")) => Verdict::SetAside,
+        (_, Some("gap_closed" | "epoch_closed" | "conflict" | "forgotten" | "malformed" | "overflow")) => {
+            Verdict::SetAside
+        }
         _ => Verdict::Wait,
     }
 }

@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Watch;
+
 /// The time without any match after which the cluster is told. The log of a daily job appears sooner, even on a day of 25
 /// hours.
 const MIN_UNMATCHED_MS: u64 = 26 * 3_600_000;
@@ -28,8 +30,9 @@ impl UnmatchedWatches {
 
     /// Returns true if some of the `configured` watches match now, and all of those are new. If an old watch matches
     /// instead, the host has merely written its first log.
-    pub(super) fn are_corrected(&self, configured: &[String], unmatched: &[String]) -> bool {
-        let mut matching = configured.iter().filter(|name| !unmatched.contains(name)).peekable();
+    pub(super) fn are_corrected(&self, configured: &[Watch], unmatched: &[String]) -> bool {
+        let mut matching =
+            configured.iter().map(|watch| &watch.name).filter(|name| !unmatched.contains(name)).peekable();
         matching.peek().is_some() && matching.all(|name| !self.names.contains(name))
     }
 

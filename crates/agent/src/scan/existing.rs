@@ -2,7 +2,8 @@
 //!
 //! A watch starts with its first scan. Its `existing` setting can skip old content, or count it toward the current day.
 //! Without the setting, old content counts toward the days on which it was written. If the agent has lost its state
-//! (`after_loss`), old content is skipped, because it may have been counted.
+//! (`after_loss`), old content is skipped, because it may have been counted. If the cluster knows when an earlier state
+//! directory last reported the watch, only what was written since then counts.
 //!
 //! Content from before a watch started follows the watch's `existing` setting, while later bytes always count. One file
 //! can have both. For example, a file of 4,000 bytes is unreadable when its watch starts, and has 5,000 bytes when it
@@ -12,6 +13,7 @@ use std::io;
 use std::path::Path;
 
 use crate::config::{COMPRESSED_NAMES, Existing, Watch};
+use crate::dating::bytes_until;
 use crate::files::file::{FileId, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::watched;
@@ -22,6 +24,7 @@ use crate::scan::lookup::NewFile;
 use crate::scan::names::has_rotated_name;
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new, skips};
+use crate::scan::walk::FoundFile;
 use crate::spool::origin::Origin;
 use crate::spool::state::Label;
 
@@ -125,10 +128,13 @@ impl Tailer {
         let UncountedBytes { label, mut bytes, stamp, is_whole, seen_ms } = uncounted;
         let found = new.found;
         let watch = &self.watches[found.watch];
+        let reported_ms = scan.state.reported_ms(watch).filter(|at_ms| !has_arrived_since(found, *at_ms, scan.now_ms));
         if seen_ms.is_none() && is_new(scan.state, watch) {
-            // With an explicit setting, existing content is usage of the current day.
-            let scanned_ms = watch.existing.map(|_| scan.now_ms);
-            scan.count(NewBytes::new(label, bytes, stamp, scanned_ms, scan.now_ms).in_new_file(found, is_whole));
+            // With an explicit setting, existing content of unknown history is usage of the current day.
+            let is_undated = watch.existing.is_some() && reported_ms.is_none();
+            let mut existing = NewBytes::new(label, bytes, stamp, is_undated.then_some(scan.now_ms), scan.now_ms);
+            existing.usage.may_overlap = is_undated && scan.state.scanned_watches.is_empty();
+            scan.count(existing.in_new_file(found, is_whole).after_report(reported_ms));
             return;
         }
 
@@ -146,7 +152,8 @@ impl Tailer {
         if is_old && has_rotated_name(&found.path) {
             let leaves_out = modified_ms <= started_ms && (watch.existing.is_some() || scan.state.after_loss);
             if !leaves_out {
-                scan.count(NewBytes::new(label, bytes, stamp, None, scan.now_ms).in_new_file(found, is_whole));
+                let existing = NewBytes::new(label, bytes, stamp, None, scan.now_ms);
+                scan.count(existing.in_new_file(found, is_whole).after_report(reported_ms));
             }
             return;
         }
@@ -185,6 +192,13 @@ impl Tailer {
     }
 }
 
+/// Returns true if a file with old content was only put into the watch after a report, as by `cp -p`, so that the
+/// report cannot have included it. A file with a rotated name is rather an archive that was unpacked.
+fn has_arrived_since(found: &FoundFile, reported_ms: u64, now_ms: u64) -> bool {
+    let is_created_since = found.stamp.created_ms().is_some_and(|at_ms| (reported_ms + 1..=now_ms).contains(&at_ms));
+    is_created_since && found.stamp.modified_ms() <= reported_ms && !has_rotated_name(&found.path)
+}
+
 /// Estimates what a file in an unreadable directory held when its watch started, assuming that it has grown evenly.
 fn estimate_existing_part(stamp: &Stamp, started_ms: u64) -> Option<ExistingPart> {
     let modified_ms = stamp.modified_ms();
@@ -193,6 +207,5 @@ fn estimate_existing_part(stamp: &Stamp, started_ms: u64) -> Option<ExistingPart
     }
 
     let from_ms = stamp.created_ms().filter(|created_ms| *created_ms < started_ms)?;
-    let bytes = u128::from(stamp.size) * u128::from(started_ms - from_ms) / u128::from(modified_ms - from_ms);
-    Some(ExistingPart { bytes: bytes as u64, from_ms, to_ms: started_ms })
+    Some(ExistingPart { bytes: bytes_until(stamp.size, from_ms, modified_ms, started_ms), from_ms, to_ms: started_ms })
 }

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use crate::dating::Usage;
+use crate::dating::{Usage, bytes_until};
 use crate::files::file::Stamp;
 use crate::files::watched;
 use crate::scan::names::{Naming, possible_log_paths};
@@ -32,6 +32,8 @@ pub(crate) struct NewBytes {
     starts: Option<PathBuf>,
     /// The log that the file is a rotated copy of.
     copy_of: Option<PathBuf>,
+    /// The time up to which an earlier state directory has reported the file.
+    reported_ms: Option<u64>,
 }
 
 impl NewBytes {
@@ -46,7 +48,14 @@ impl NewBytes {
 
     /// Returns bytes whose times are known.
     pub(super) const fn between(label: Label, bytes: u64, origin: Origin, from_ms: u64, to_ms: u64) -> NewBytes {
-        NewBytes { usage: Usage { owner: None, origin, label, bytes, from_ms, to_ms }, starts: None, copy_of: None }
+        let usage = Usage { owner: None, origin, label, bytes, from_ms, to_ms, may_overlap: false };
+        NewBytes { usage, starts: None, copy_of: None, reported_ms: None }
+    }
+
+    /// Limits existing content to what was written after an earlier state directory's last report, if there is one.
+    pub(super) const fn after_report(mut self, reported_ms: Option<u64>) -> NewBytes {
+        self.reported_ms = reported_ms;
+        self
     }
 
     /// Adds what the creation time of a new file shows. `is_whole` is false if the file continues known content.
@@ -130,14 +139,32 @@ pub(super) fn usage(all: Vec<NewBytes>, mut rotations: RotationTimes) -> Vec<Usa
         }
     }
 
-    let narrow = |NewBytes { mut usage, starts, copy_of }| {
+    let narrow = |NewBytes { mut usage, starts, copy_of, reported_ms }| {
         // Find the last rotation up to and including `to_ms`. For a copy, the rotation at `to_ms` is the one that made
         // it, and came after its bytes, so it is excluded.
         let before_ms = if copy_of.is_some() { usage.to_ms } else { usage.to_ms + 1 };
         if let Some(at_ms) = starts.and_then(|log| rotations.get(&log)?.range(..before_ms).next_back()) {
             usage.from_ms = usage.from_ms.max(*at_ms);
         }
-        usage
+        match reported_ms {
+            Some(reported_ms) => unreported_part(usage, reported_ms),
+            None => Some(usage),
+        }
     };
-    all.into_iter().map(narrow).collect()
+    all.into_iter().filter_map(narrow).collect()
+}
+
+/// Returns the part of existing content that was written after `reported_ms`. The earlier state directory would have
+/// counted it, so it is usage under the watch.
+fn unreported_part(mut usage: Usage, reported_ms: u64) -> Option<Usage> {
+    if usage.to_ms <= reported_ms {
+        return None;
+    }
+
+    if usage.from_ms < reported_ms {
+        usage.bytes -= bytes_until(usage.bytes, usage.from_ms, usage.to_ms, reported_ms);
+        usage.from_ms = reported_ms;
+        usage.may_overlap = true;
+    }
+    Some(Usage { origin: Origin::Watched, ..usage })
 }

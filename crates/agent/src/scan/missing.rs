@@ -8,17 +8,27 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
 
+use quartermaster_core::domain::accounting::MAX_DAYS;
+use quartermaster_core::domain::time::MAX_LATE_DAYS;
 use quartermaster_types::duration::DAY_MS;
 use serde::{Deserialize, Serialize};
 
-use crate::files::file::FileId;
+use crate::config::Watch;
+use crate::dating::SLOT_MS;
+use crate::files::file::{FileId, Stamp};
+use crate::files::watched;
 use crate::machine;
+use crate::scan::history::CLOCK_MARGIN_MS;
+use crate::scan::result::ScanResult;
+use crate::scan::tailer::{is_new, skips};
 use crate::spool::disk::Disk;
 
 /// The file in the state directory.
 const NAME: &str = "uncounted";
 /// Maximum number of gaps, and of unreadable paths, in the list.
 const MAX_ENTRIES: usize = 500;
+/// Maximum number of uncounted files. Each takes one of the notices that the cluster stores for an account.
+const MAX_UNCOUNTED_FILES: usize = 20;
 /// The time for which a gap stays in the list.
 const MAX_GAP_AGE_MS: u64 = 35 * DAY_MS;
 
@@ -82,6 +92,36 @@ pub(super) struct UnreadablePath {
     pub(super) size: u64,
 }
 
+/// The time in which a file that only looks rotated has grown without being counted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UncountedFile {
+    pub(crate) path: String,
+    pub(crate) from_ms: u64,
+    pub(crate) to_ms: u64,
+}
+
+impl UncountedFile {
+    /// Removes the days that a new watch bills. Returns false if no day is left, or if the file is excluded.
+    fn keep_doubtful_days(&mut self, scan: &ScanResult<'_>, watches: &[Watch]) -> bool {
+        let path = Path::new(&self.path);
+        let days_ago = |days: u32| scan.now_ms.saturating_sub(u64::from(days) * DAY_MS);
+        if self.to_ms < days_ago(MAX_DAYS) || watches.iter().any(|watch| watch.excludes(path)) {
+            return false;
+        }
+
+        // A new watch bills the file as existing content, unless earlier scans have tracked it and moved its mark.
+        let watch = watches.iter().find(|watch| watch.covers(path)).filter(|watch| is_new(scan.state, watch));
+        let Some(watch) = watch else { return true };
+        let Ok(metadata) = watched::metadata(path) else { return true };
+        if scan.state.files.contains_key(&FileId::from_metadata(&metadata)) || skips(scan.state, watch) {
+            return true;
+        }
+
+        self.to_ms = self.to_ms.min(days_ago(MAX_LATE_DAYS as u32 + 1)).max(self.from_ms);
+        watch.existing.is_none() && self.from_ms < days_ago(MAX_LATE_DAYS as u32)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Gap {
     data: MissingData,
@@ -93,8 +133,10 @@ struct Gap {
 struct Entries {
     gaps: Vec<Gap>,
     unreadable: Vec<UnreadablePath>,
-    /// The growing files that only look rotated. They are probably not usage, so the cluster is not told about them.
+    /// The growing files that only look rotated.
     ignored: BTreeSet<OsString>,
+    /// When such files have grown. An entry outlasts its file, whose bytes were never billed.
+    uncounted: Vec<UncountedFile>,
 }
 
 /// The missing data of an agent's watches.
@@ -133,6 +175,35 @@ impl MissingList {
         for path in new {
             if ignored.len() < MAX_ENTRIES && is_ignored(Path::new(path)) && ignored.insert(path.clone()) {
                 tracing::warn!(path = %path.display(), "{IGNORED_PROBLEM}; {IGNORED_REMEDY}");
+            }
+        }
+    }
+
+    pub(crate) fn uncounted(&self) -> &[UncountedFile] {
+        &self.entries.uncounted
+    }
+
+    /// Records the growth of the ignored files since the scan at `scanned_ms`, and drops what is no longer in doubt.
+    pub(super) fn update_uncounted(&mut self, scan: &ScanResult<'_>, scanned_ms: u64, watches: &[Watch]) {
+        let Entries { ignored, uncounted, .. } = &mut self.entries;
+        uncounted.retain_mut(|file| file.keep_doubtful_days(scan, watches));
+
+        for path in scan.ignored.intersection(ignored) {
+            let Ok(metadata) = watched::metadata(Path::new(path)) else { continue };
+            let modified_ms = Stamp::from_metadata(&metadata).modified_ms();
+            if modified_ms + CLOCK_MARGIN_MS < scanned_ms {
+                continue;
+            }
+
+            // Only the day matters, so rounding saves a write in most scans. In a full list, the last entry stands for
+            // all further files.
+            let path = path.to_string_lossy().into_owned();
+            let to_ms = (modified_ms - modified_ms % SLOT_MS).max(scanned_ms.min(modified_ms));
+            let last_if_full = (uncounted.len() >= MAX_UNCOUNTED_FILES).then(|| uncounted.len() - 1);
+            match uncounted.iter().position(|file| file.path == path).or(last_if_full) {
+                Some(index) if uncounted[index].to_ms / SLOT_MS < to_ms / SLOT_MS => uncounted[index].to_ms = to_ms,
+                Some(_) => {}
+                None => uncounted.push(UncountedFile { path, from_ms: scanned_ms.min(modified_ms), to_ms }),
             }
         }
     }

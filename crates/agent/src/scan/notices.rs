@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::config::Watch;
+use crate::spool::state::AgentState;
 
 #[derive(Debug, Default)]
 struct FileTotals {
@@ -45,10 +46,16 @@ impl Notices {
     }
 
     /// Logs how much the files held when their watch began.
-    pub(crate) fn log_existing(&mut self, watches: &[Watch]) {
+    pub(crate) fn log_existing(&mut self, state: &AgentState, watches: &[Watch]) {
         for ((index, skipped), FileTotals { files, bytes }) in std::mem::take(&mut self.existing) {
             let watch = &watches[index];
-            let effect = if skipped { "this content is not counted" } else { how_existing_counts(watch) };
+            let effect = if skipped {
+                "this content is not counted"
+            } else if state.reported_ms(watch).is_some() {
+                "an earlier state directory has reported these files, so only what was written since then counts"
+            } else {
+                how_existing_counts(watch)
+            };
             tracing::warn!(
                 watch = watch.name,
                 files,

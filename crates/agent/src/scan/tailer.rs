@@ -127,6 +127,7 @@ impl Tailer {
         scan.blocking.extend(logs.blocking.clone());
         self.list_unreadable(&mut scan, &mut listings);
         self.missing.update_ignored(&scan.ignored, |path| is_ignored(&scan, &self.watches, path));
+        self.missing.update_uncounted(&scan, self.history.scanned_ms(), &self.watches);
         self.finish_scan(scan, is_unpacking, unmatched)
     }
 
@@ -193,7 +194,7 @@ impl Tailer {
         let is_complete = !scan.is_full();
         let (mut steps, usage) = scan.steps();
         if is_complete && !self.must_skip_again {
-            self.notices.log_existing(&self.watches);
+            self.notices.log_existing(state, &self.watches);
             let new_watches = self.watches.iter().filter(|watch| is_new(state, watch));
             steps.extend(new_watches.map(|watch| Step::Begun(watch.name.clone())));
         }

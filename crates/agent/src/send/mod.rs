@@ -147,6 +147,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         self.ask(async |client| client.slave_identity(slave, host).await).await
     }
 
+    /// Asks how long ago a slave last reported in an epoch with this hash of watches.
+    pub(crate) async fn watches_idle_ms(&mut self, slave: &str, hash: &str) -> Result<Option<u64>, ClientError> {
+        let request = || Request::slave_identity(slave, None).query("watches", hash);
+        let identity: SlaveIdentity = self.ask(async |client| client.send(request()).await?.read()).await?;
+        Ok(identity.watches_idle_ms)
+    }
+
     /// Sends a request that is safe to repeat, first to the configured nodes and then to the other members.
     async fn ask<T>(&mut self, request: impl AsyncFn(Client) -> Result<T, ClientError>) -> Result<T, ClientError> {
         self.check_login()?;

@@ -13,6 +13,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Watch;
 use crate::files::file::{FileId, Mark};
 use crate::spool::counters::{CounterChange, CounterChangeV4, CounterState};
 use crate::spool::origin::Origin;
@@ -157,8 +158,9 @@ pub(crate) struct AgentState {
     /// The lines of those logs. Version 0.2 did not keep them.
     #[serde(skip)]
     pub(crate) seen: BTreeMap<LogId, LineSummary>,
-    /// Up to two times for each watch of usage logs, under separate keys: when the watch started and, with `existing =
-    /// "recent"`, the time before which lines do not count.
+    /// Times that limit which existing content counts. Any watch can have the time up to which an earlier state
+    /// directory has reported it. A watch of usage logs also has its start and, with `existing = "recent"`, the time
+    /// before which lines do not count.
     #[serde(skip)]
     pub(crate) cutoffs: BTreeMap<String, u64>,
     /// The counters that have been scraped, by key.
@@ -228,7 +230,7 @@ pub(crate) enum Step {
     ForgottenLog(LogId),
     /// The summary of a license usage log's lines was updated.
     Seen(LogId, LineSummary),
-    /// Stores a time in `cutoffs`: either when a watch of usage logs started, or the time before which it skips lines.
+    /// Stores a time in `cutoffs`.
     Cutoff(String, u64),
     /// A counter was scraped by version 0.4.
     ScrapedV4(String, CounterChangeV4),
@@ -303,6 +305,11 @@ impl AgentState {
     /// Returns the state of one of the slaves.
     pub(crate) fn slave_state(&self, owner: Option<&String>) -> Option<&AgentState> {
         owner.map_or(Some(self), |slave| self.others.get(slave))
+    }
+
+    /// Returns the time up to which an earlier state directory has reported a watch.
+    pub(crate) fn reported_ms(&self, watch: &Watch) -> Option<u64> {
+        self.cutoffs.get(&watch.reported_key()).copied()
     }
 
     /// Returns a report that is not yet acknowledged.

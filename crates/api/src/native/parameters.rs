@@ -80,6 +80,8 @@ pub(super) const FULLEST_METER: Parameter = parameter(
     "Return no licenses, and only each source's fullest meter. Its `used` is null unless it has been read recently.",
 );
 pub(super) const HOST_NAME: Parameter = parameter("host", Text, "The name of the host that the slave runs on.");
+pub(super) const WATCH_HASH: Parameter =
+    parameter("watches", Text, "The hash of an agent's watches, with which the names of its epochs begin.");
 pub(super) const INSTEAD_OF: Parameter =
     parameter("instead_of", Text, "In a replay, exclude the installed license with this id.");
 pub(super) const LICENSE_STATE: Parameter = enum_filter("state", || LicenseState::WORDS.to_vec());

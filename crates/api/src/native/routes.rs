@@ -334,7 +334,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/slaves/{guid}/identity", REPORT_USAGE, slave::notice::identity)
         .operation("getSlaveIdentity", "Show when your slave last reported, and whether it should take its host's name")
         .response(one::<schema::SlaveIdentity>())
-        .query(&[HOST_NAME]),
+        .query(&[HOST_NAME, WATCH_HASH]),
     async_route("POST", "/api/v1/notices", REPORT_USAGE, |call| Box::pin(slave::notice::report(call)))
         .operation("reportNotices", "Report that your slaves' usage is incomplete, repeated or under another name")
         .request(one::<schema::NoticeReport>())

@@ -307,5 +307,9 @@ predicates! {
         refuses_doubtful_reports,
         /// An adjustment settles the days that a daily script has missed, so they can be listed as missing data.
         tracks_missed_days,
+        /// Existing content is no possible overlap with the epochs of other hosts or paths.
+        compares_watch_hashes,
+        /// An account that may report for a slave can withdraw the notice that this slave's reports were denied.
+        withdraws_denials,
     }
 }

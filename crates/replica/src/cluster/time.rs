@@ -34,6 +34,15 @@ impl Replica {
         self.clock().map(Clock::now)
     }
 
+    /// Returns the latest time that it can be. After an outage, [`Replica::now`] lags behind until the next write.
+    #[must_use]
+    pub fn latest_now(&self) -> Moment {
+        match self {
+            Replica::InMemory(replica) => replica.time(),
+            Replica::Cluster(_) => self.now().unwrap_or_default().max(clock::wall()),
+        }
+    }
+
     fn clock(&self) -> Option<&Clock> {
         match self {
             Replica::InMemory(_) => None,

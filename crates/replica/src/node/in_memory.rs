@@ -18,7 +18,7 @@ use quartermaster_core::domain::engine::ledger::{AppliedRecord, Ledger};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::time::Stamp;
+use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_types::api::MemberRole;
 
@@ -75,6 +75,10 @@ impl InMemory {
     /// Sets the cluster time of the commands that follow.
     pub fn set_time(&self, stamp: Stamp) {
         self.inner.lock().stamp = stamp;
+    }
+
+    pub(crate) fn time(&self) -> Moment {
+        self.inner.lock().stamp.at
     }
 
     /// Applies empty batches until nothing more is due, as a leader does.

@@ -297,17 +297,6 @@ fn an_id_from_an_older_version_is_kept_until_an_operator_changes_it() {
 }
 
 #[test]
-fn a_lost_state_directory_is_on_the_statement() {
-    let mut fleet = Fleet::new(NEWEST_RULES, 0);
-    fleet.install("web-1", false);
-    fleet.lose_state(0);
-
-    fleet.check();
-    let overlap = &fleet.statement()["possible_overlaps"][0];
-    assert_eq!((&overlap["slave"], &overlap["bytes"]), (&json!("web-1"), &json!(500)));
-}
-
-#[test]
 fn a_renamed_host_with_a_gate_lacks_data_only_once_its_agent_stops() {
     let mut fleet = Fleet::new(NEWEST_RULES, 0);
     fleet.install("web-1", true);

@@ -154,7 +154,7 @@ impl Site {
     }
 
     /// Returns the statement's entries about a slave's missing data, apart from its silence.
-    fn missing_entries(&self, slave: &str) -> Vec<Value> {
+    pub(crate) fn missing_entries(&self, slave: &str) -> Vec<Value> {
         let statement = self.ask(&format!("GET statement?from={FIRST_DAY}"), Value::Null);
         let entries = statement["missing_data"].as_array().into_iter().flatten();
         entries.filter(|entry| entry["slave"] == slave && entry["reason"] != "silent").cloned().collect()

@@ -67,8 +67,8 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn new(machine: &Rc<SimulatedMachine>, root: PathBuf, style: Style, pool: &str) -> Log {
-        for directory in ["logs/old", "links"] {
-            fs::create_dir_all(root.join(directory)).expect("a directory");
+        for directory in ["logs", "logs/old", "links"] {
+            machine.create_directory(&root.join(directory));
         }
         let mut log = Log {
             machine: machine.clone(),

@@ -38,6 +38,12 @@ impl SimulatedMachine {
         }
     }
 
+    pub(crate) fn create_directory(&self, path: &Path) {
+        fs::create_dir_all(path).expect("a directory");
+        let inode = fs::metadata(path).expect("the directory exists").ino();
+        self.times_by_inode.borrow_mut().entry(inode).or_default().created = Some(Duration::from_millis(self.now_ms()));
+    }
+
     /// Creates a file. If one exists, the new file takes over its inode.
     pub(crate) fn create(&self, path: &Path) {
         self.truncate(path);
@@ -100,7 +106,10 @@ impl Machine for SimulatedMachine {
 
     /// A directory in which nothing was created has no times, and appears to be older than any scan.
     fn file_times(&self, metadata: &Metadata) -> FileTimes {
-        self.scanned_ms.set(self.now_ms());
+        // The agent also looks at its directories between scans.
+        if !metadata.is_dir() {
+            self.scanned_ms.set(self.now_ms());
+        }
         let times = self.times_by_inode.borrow().get(&metadata.ino()).copied();
         times.or(metadata.is_dir().then(FileTimes::default)).expect("the simulation has created the file")
     }

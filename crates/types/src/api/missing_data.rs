@@ -12,14 +12,18 @@ use super::Date;
 pub const COUNTER_SUBJECT_PREFIX: &str = "counter ";
 /// The subject of the `unreadable` notice of an agent whose watches match no file.
 pub const UNMATCHED_WATCHES_SUBJECT: &str = "its watches";
+/// The beginning of the subject of an `unreadable` notice about a slave that the agent's user may not report for.
+pub const DENIED_SUBJECT_PREFIX: &str = "the usage of ";
+/// The beginning of the subject of an `unreadable` notice about a growing file that only looks like a rotated log.
+pub const UNCOUNTED_SUBJECT_PREFIX: &str = "uncounted file ";
 
 string_enum! {
     /// The reason why a slave lacks data.
     pub enum MissingReason {
         /// The slave or its agent has not reported for more than a day, so data may be missing. It can still arrive.
         Silent = "silent",
-        /// The agent cannot read a counter or a watched path that is written to, or its watches match no file. The usage
-        /// is billed once it can be read.
+        /// The agent cannot read a counter or a watched path that is written to, its watches miss a file or match
+        /// none, or its user may not report for its slave.
         Unreadable = "unreadable",
         /// A part of a log or of a counter can no longer be counted.
         Gap = "gap",
@@ -30,12 +34,15 @@ string_enum! {
 
 impl MissingReason {
     /// Returns true if data of this subject is known to be missing, and false if it only may be. A shipper that was
-    /// stopped looks like one whose counter could not be reached, and a spare host looks like one with a misspelled path.
+    /// stopped looks like one whose counter could not be reached, a spare host looks like one with a misspelled path,
+    /// and another program's log looks like one that was meant to be watched.
     #[must_use]
     pub fn is_loss(self, subject: &str) -> bool {
         match self {
             MissingReason::Silent => false,
-            MissingReason::Unreadable => subject != UNMATCHED_WATCHES_SUBJECT,
+            MissingReason::Unreadable => {
+                subject != UNMATCHED_WATCHES_SUBJECT && !subject.starts_with(UNCOUNTED_SUBJECT_PREFIX)
+            }
             MissingReason::Gap => !subject.starts_with(COUNTER_SUBJECT_PREFIX),
             MissingReason::Missed | MissingReason::Other => true,
         }
@@ -47,7 +54,8 @@ impl MissingReason {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct MissingData {
-    /// The slave's id, or the host of a silent agent that has no slaves.
+    /// The slave's id, or the host of a silent agent that has no slaves. If an agent's user may not report for its
+    /// slave, this is the slave or pattern that the user may report for.
     pub slave: String,
     /// The slave's pool on the last of the days; null if it had none.
     pub pool: Option<String>,
@@ -77,6 +85,9 @@ impl MissingData {
         let detail = self.detail.as_deref().unwrap_or_default();
         match self.reason {
             MissingReason::Silent => "it has stopped reporting, so data may be missing".to_owned(),
+            MissingReason::Unreadable if path.starts_with(DENIED_SUBJECT_PREFIX) => {
+                format!("{path} is refused: {detail}")
+            }
             MissingReason::Unreadable if self.is_loss() => format!("cannot read {path}: {detail}"),
             MissingReason::Unreadable => format!("{detail}, so data may be missing"),
             MissingReason::Gap if self.is_loss() => format!("a part of {path} was not counted: {detail}"),
@@ -139,4 +150,7 @@ pub struct SlaveIdentity {
     pub idle_ms: Option<u64>,
     /// The result of comparing the id with `host`; `keep` if the request named no host.
     pub host_match: HostMatch,
+    /// Milliseconds since the slave's last report in an epoch that has the hash in `watches`; absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watches_idle_ms: Option<u64>,
 }

@@ -66,14 +66,9 @@ pub(crate) struct UsageLogs {
     pub(crate) are_live: bool,
 }
 
-/// Returns the key that marks a watch as scanned. It differs from the key of a plain watch on the same path.
-fn key(watch: &Watch) -> String {
-    format!("license usage in {}", watch.name)
-}
-
 /// Returns true if this is a watch's first scan, and what its logs hold does not count.
 fn skips_existing(state: &AgentState, watch: &Watch) -> bool {
-    (state.after_loss || watch.existing == Some(Existing::Skip)) && !state.scanned_watches.contains(&key(watch))
+    (state.after_loss || watch.existing == Some(Existing::Skip)) && !state.scanned_watches.contains(&watch.key())
 }
 
 impl UsageLogs {
@@ -140,7 +135,7 @@ impl UsageLogs {
         steps.extend(self.save_watch_times(state, now_ms));
         // A watch's first scan lasts until everything has been read.
         if !more {
-            let keys = self.watches.iter().map(key);
+            let keys = self.watches.iter().map(Watch::key);
             steps.extend(keys.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
             steps.extend(forget_oldest(state, &present));
         }
@@ -160,10 +155,10 @@ impl UsageLogs {
     fn save_watch_times(&self, state: &AgentState, now_ms: u64) -> Vec<Step> {
         let mut steps = Vec::new();
         for watch in &self.watches {
-            if !state.cutoffs.contains_key(&key(watch))
+            if !state.cutoffs.contains_key(&watch.key())
                 && let Some(cutoff_ms) = cutoff(state, watch, now_ms)
             {
-                steps.push(Step::Cutoff(key(watch), cutoff_ms));
+                steps.push(Step::Cutoff(watch.key(), cutoff_ms));
             }
         }
         for watch in &self.watches {
@@ -190,6 +185,7 @@ fn counting_rules(state: &AgentState, watch: &Watch, is_main: bool, now_ms: u64)
     CountingRules {
         skips_existing: skips_existing(state, watch),
         cutoff_ms: cutoff(state, watch, now_ms).unwrap_or(0),
+        reported_ms: state.reported_ms(watch),
         started_ms: start(state, watch, now_ms).unwrap_or(0),
         existing: if watch.existing.is_some() { Origin::Requested } else { Origin::Existing },
         is_main,
@@ -198,17 +194,17 @@ fn counting_rules(state: &AgentState, watch: &Watch, is_main: bool, now_ms: u64)
 
 /// Returns the time before which lines are skipped. It is fixed when the watch starts, so a later backlog still counts.
 fn cutoff(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
-    let needs_cutoff = watch.existing == Some(Existing::Recent) && !state.scanned_watches.contains(&key(watch));
-    state.cutoffs.get(&key(watch)).copied().or_else(|| needs_cutoff.then(|| now_ms.saturating_sub(RECENT_MS)))
+    let needs_cutoff = watch.existing == Some(Existing::Recent) && !state.scanned_watches.contains(&watch.key());
+    state.cutoffs.get(&watch.key()).copied().or_else(|| needs_cutoff.then(|| now_ms.saturating_sub(RECENT_MS)))
 }
 
 fn start_key(watch: &Watch) -> String {
-    format!("start of {}", key(watch))
+    format!("start of {}", watch.key())
 }
 
 /// Returns the time at which a watch started, unless that was under an older version.
 fn start(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
-    let is_new = !state.scanned_watches.contains(&key(watch));
+    let is_new = !state.scanned_watches.contains(&watch.key());
     state.cutoffs.get(&start_key(watch)).copied().or(is_new.then_some(now_ms))
 }
 

@@ -40,6 +40,8 @@ pub(super) struct CountingRules {
     pub(super) skips_existing: bool,
     /// Lines before this time do not count.
     pub(super) cutoff_ms: u64,
+    /// An earlier state directory has reported the lines up to this time, and has missed the later ones.
+    pub(super) reported_ms: Option<u64>,
     /// Lines up to this time predate the watch.
     pub(super) started_ms: u64,
     /// Whether the operator has asked for the lines that predate the watch, which matters if their day is final.
@@ -266,9 +268,9 @@ impl<'a> Reading<'a> {
         // Lines from the last `RECENT_MS` are never cut off, even if the clock was ahead when the cutoff was stored.
         let cutoff_ms = rules.cutoff_ms.min(self.now_ms.saturating_sub(super::RECENT_MS));
         let final_ms = self.now_ms.saturating_sub(FINAL_AGE_MS);
-        if at_ms < cutoff_ms {
+        if at_ms < cutoff_ms || rules.reported_ms.is_some_and(|reported_ms| at_ms <= reported_ms) {
             self.left_out.add(bytes);
-        } else if at_ms > rules.started_ms {
+        } else if at_ms > rules.reported_ms.unwrap_or(rules.started_ms) {
             self.sums.add(series, Origin::Watched, Some(at_ms), bytes);
         } else if at_ms < final_ms && rules.existing == Origin::Requested {
             self.redated.add(bytes);

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quartermaster_types::api::DENIED_SUBJECT_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::adjustment;
@@ -16,6 +17,7 @@ use crate::domain::name::{Map, Name, SlaveId, check_name, check_range, check_tex
 use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::spelling::known_as;
+use crate::domain::slave::watch_hash;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
 use crate::domain::time::{Day, Moment, WrongDays};
@@ -39,8 +41,8 @@ pub enum NoticeKind {
     Unreadable,
     /// The subject is a log or a counter of which a part can no longer be counted.
     Gap,
-    /// An agent with a new state directory has counted old log content, perhaps for the second time. The subject is its
-    /// epoch, the name of its series of report numbers.
+    /// An agent with a new or restored state directory has counted old log content, perhaps for the second time. The
+    /// subject names its epoch, which is its series of report numbers.
     ExistingContent,
     /// The subject is the name of a host whose agent reports under another id.
     HostName,
@@ -61,6 +63,15 @@ pub struct NoticeKey {
     /// The earliest time that the notice concerns, on the agent's clock.
     pub since: Moment,
     pub subject: Name,
+}
+
+impl NoticeKey {
+    /// Returns the slave whose reports are refused, if that is the subject. The notice is then filed under another
+    /// slave or a pattern, which its account may report for.
+    #[must_use]
+    pub fn denied_slave(&self) -> Option<&str> {
+        self.subject.strip_prefix(DENIED_SUBJECT_PREFIX)
+    }
 }
 
 /// The content of a notice. The accepting node supplies its days, because the rules know no time zones.
@@ -191,10 +202,17 @@ pub(in crate::domain) fn report(state: &State, account: &Name, request: &ReportN
         scope::may_report_for(state, account, &slave).then(|| NoticeKey { slave, ..key.clone() })
     };
 
+    // The remedy for a denied slave can be another account, or another scope that no longer includes the notice's key.
+    let withdrawable_key = |key: &NoticeKey| {
+        let denied = key.denied_slave().filter(|_| state.rules.withdraws_denials());
+        let is_allowed_now = denied.is_some_and(|slave| scope::may_report_for(state, account, slave));
+        if is_allowed_now { Some(key.clone()) } else { permitted_key(key) }
+    };
+
     // An agent can only withdraw notices about conditions that can end. Gaps and existing content are permanent, so an
     // operator must settle them.
     let mut events: Vec<Event> = Vec::new();
-    for key in request.withdrawn.iter().filter_map(permitted_key) {
+    for key in request.withdrawn.iter().filter_map(withdrawable_key) {
         let kind = notices.by_key.get(&key).map(|stored| stored.notice.kind);
         if matches!(kind, Some(NoticeKind::Unreadable | NoticeKind::HostName)) {
             events.push(NoticeEvent::Withdrawn { key }.into());
@@ -233,11 +251,12 @@ fn relevant_part(state: &State, mut notice: Notice) -> Option<Notice> {
     notice.from = notice.from.max(first_day).min(notice.to);
 
     // An agent that has lost its state starts a new epoch (series of report numbers), and may count old log content
-    // again. That is only possible if another epoch has reported since the content was written.
+    // again. That is only possible if another epoch has reported the same paths since the content was written.
     if notice.kind == NoticeKind::ExistingContent {
         let NoticeKey { slave, since, subject } = &notice.key;
         let epochs = &state.slaves.get(slave)?.epochs;
-        if !epochs.iter().any(|epoch| epoch.name != *subject && epoch.last >= *since) {
+        let may_overlap = |name: &str| !state.rules.compares_watch_hashes() || watch_hash::may_overlap(name, subject);
+        if !epochs.iter().any(|epoch| epoch.name != *subject && epoch.last >= *since && may_overlap(&epoch.name)) {
             return None;
         }
         // The content was counted on the notice's last day, so only that day is in doubt.

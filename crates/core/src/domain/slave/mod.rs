@@ -19,6 +19,7 @@ mod slot_array;
 pub mod spelling;
 pub mod table;
 pub mod transient;
+pub mod watch_hash;
 
 use std::sync::Arc;
 

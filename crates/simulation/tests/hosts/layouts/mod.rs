@@ -8,8 +8,8 @@ use std::path::Path;
 
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::world::DAY_MS;
-use quartermaster_types::api::Timestamp;
-use serde_json::json;
+use quartermaster_types::api::{Timestamp, UNCOUNTED_SUBJECT_PREFIX};
+use serde_json::{Value, json};
 
 use self::program::Program;
 use crate::host::{SCAN_SECONDS, Setup};
@@ -19,6 +19,7 @@ use crate::site::Site;
 const STEPS: [&str; 3] = ["morning", "noon", "evening"];
 const HOUR_MS: u64 = 3_600_000;
 const EXACT: &str = "=";
+const DOUBT: &str = "?";
 
 /// A column of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +71,9 @@ impl<'a> Layout<'a> {
     /// Returns true if a release was exact in a column in which the current agent is not, or reports a gap.
     fn is_worse_than_a_release(self, cells: &[String]) -> bool {
         let releases = self.values("0.").map(|row| row.split_whitespace().skip(1));
-        releases.flat_map(|row| row.zip(cells)).any(|(old, new)| old.starts_with(EXACT) && new != EXACT)
+        releases
+            .flat_map(|row| row.zip(cells))
+            .any(|(old, new)| old.starts_with(EXACT) && new.trim_end_matches(DOUBT) != EXACT)
     }
 }
 
@@ -155,8 +158,13 @@ impl<'a> Cell<'a> {
         let billed: u64 = self.site.bills().values().flat_map(|days| days.values()).sum();
         let percent = (billed as f64 / self.program.written as f64 - 1.0) * 100.0;
         let mut text = if billed == self.program.written { EXACT.to_owned() } else { format!("{percent:+.1}%") };
-        if !self.site.missing_data("web-1").is_empty() {
+        let missing = self.site.missing_entries("web-1");
+        let is_doubt =
+            |entry: &Value| entry["path"].as_str().is_some_and(|it| it.starts_with(UNCOUNTED_SUBJECT_PREFIX));
+        if !missing.iter().all(is_doubt) {
             text += ",gap";
+        } else if !missing.is_empty() {
+            text += DOUBT;
         }
         text
     }

@@ -10,7 +10,9 @@ use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, with_name};
 
 use super::sheet::{Cell, text};
-use crate::native::schema::{COUNTER_SUBJECT_PREFIX, MissingData, MissingReason, Topic};
+use crate::native::schema::{
+    COUNTER_SUBJECT_PREFIX, DENIED_SUBJECT_PREFIX, MissingData, MissingReason, Topic, UNCOUNTED_SUBJECT_PREFIX,
+};
 use crate::native::views::pool::pool_name;
 
 /// Maximum number of entries in a response.
@@ -85,7 +87,7 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
     };
     let text = format!("slave {} {verb} data for {}: {}", entry.slave, entry.days(), one_line(&cause));
 
-    let is_counter = entry.path.as_ref().is_some_and(|path| path.starts_with(COUNTER_SUBJECT_PREFIX));
+    let is_about = |prefix: &str| entry.path.as_ref().is_some_and(|path| path.starts_with(prefix));
     let step = match entry.reason {
         MissingReason::Silent if state.slaves.get(shortfall.slave).is_some_and(|slave| is_silent(state, slave)) => {
             let command = with_name("slave forget", &entry.slave, "");
@@ -94,7 +96,13 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
         MissingReason::Silent => {
             return (text, Advice::new("start its agent, or forget the agent if its host is gone", "agent list"));
         }
-        MissingReason::Unreadable if is_counter => {
+        MissingReason::Unreadable if is_about(DENIED_SUBJECT_PREFIX) => {
+            "widen the user's pattern with `user edit --slave`, or give the agent another user; its usage is then billed"
+        }
+        MissingReason::Unreadable if is_about(UNCOUNTED_SUBJECT_PREFIX) => {
+            "watch or exclude the file; settle any days that stay listed with `usage adjust`"
+        }
+        MissingReason::Unreadable if is_about(COUNTER_SUBJECT_PREFIX) => {
             "repair the counter or its settings; unless it continues from its old values, this becomes a gap"
         }
         MissingReason::Unreadable if !shortfall.is_loss() => {

@@ -4,9 +4,11 @@
 //! A notice is saved before it is sent, so that it can be withdrawn after a restart. Sending one twice is harmless, and
 //! all of them are sent again to a cluster that was restored.
 //!
-//! *Existing content* is what files already held when the agent's state directory was created. A notice is identified
-//! by its slave, subject and start time. When it no longer applies, it is *withdrawn* by sending it again with that
-//! flag.
+//! A notice is identified by its slave, subject and start time. When it no longer applies, it is *withdrawn* by sending
+//! it again with that flag.
+
+mod denied;
+mod overlaps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -16,19 +18,19 @@ use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
 use quartermaster_core::domain::time::MAX_LATE_DAYS;
 use quartermaster_core::projection::source::one_line;
-use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp, UNMATCHED_WATCHES_SUBJECT};
+use quartermaster_types::api::{
+    DENIED_SUBJECT_PREFIX, NoticeKind, SlaveNotice, Timestamp, UNCOUNTED_SUBJECT_PREFIX, UNMATCHED_WATCHES_SUBJECT,
+};
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 use serde::{Deserialize, Serialize};
 
 use crate::counter::outage::Outage;
-use crate::dating::{SLOT_MS, Usage, day_start_ms};
+use crate::dating::{SLOT_MS, day_start_ms};
 use crate::meter::Meter;
 use crate::meter::unmatched::UnmatchedWatches;
-use crate::scan::missing::{MissingData, MissingKind};
+use crate::scan::missing::{MissingData, MissingKind, UncountedFile};
 use crate::spool::disk::Disk;
-use crate::spool::origin::Origin;
-use crate::spool::state::{SealedReport, total};
 
 /// The file in the state directory. Older versions ignore it.
 const NAME: &str = "notices";
@@ -68,6 +70,8 @@ struct NoticesFile {
     /// The current outages, by the key of their counter.
     outages: BTreeMap<String, Outage>,
     unmatched: UnmatchedWatches,
+    /// The slaves whose last report was refused because the agent's user may not report for them.
+    denied: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -92,27 +96,6 @@ impl Notices {
     pub(crate) fn begin(&mut self, now_ms: u64) {
         self.stored.created_ms = Some(now_ms);
         self.save();
-    }
-
-    /// Adds a counted report to its day's notice, if it has content from before the state directory was created.
-    fn note_counted(&mut self, slave: &str, report: &SealedReport, period: ContentPeriod) {
-        let is_same_day = |entry: &&Entry| {
-            let known = &entry.notice;
-            known.slave == slave
-                && known.kind == NoticeKind::ExistingContent
-                && known.subject == report.epoch
-                && (period.day_start_ms..=period.to_ms).contains(&known.to.millis())
-        };
-        let known_from_ms = self.stored.entries.iter().rfind(is_same_day).map(|entry| entry.notice.from.millis());
-        let from_ms = known_from_ms.map_or(period.from_ms, |known_ms| known_ms.min(period.from_ms));
-
-        // After a crash, the same report is acknowledged again. Its sequence number keeps it from being added twice.
-        let entry = self.entry(notice(slave, NoticeKind::ExistingContent, &report.epoch, from_ms, period.to_ms));
-        if report.sequence > entry.sequence {
-            entry.notice.bytes = entry.notice.bytes.saturating_add(report.bytes());
-            entry.sequence = report.sequence;
-            entry.sent_ms = None;
-        }
     }
 
     /// Adds a gap for usage that was lost outside of a scan.
@@ -184,9 +167,10 @@ impl Notices {
         self.save();
     }
 
-    /// Adds or updates the gaps, and replaces the notices about unreadable paths, counters and watches.
-    fn set_missing_data(&mut self, slave: &str, all: &[MissingData], now_ms: u64) {
-        let mut unreadable = self.failing_counters();
+    /// Adds or updates the gaps, and replaces the notices about unreadable paths, counters and watches. `unreadable` has
+    /// any further notices of that kind.
+    fn set_missing_data(&mut self, slave: &str, all: &[MissingData], mut unreadable: Vec<SlaveNotice>, now_ms: u64) {
+        unreadable.extend(self.failing_counters());
         // A directory that cannot be listed has a notice of its own, which names the real cause.
         if all.iter().all(|data| data.kind == MissingKind::Gap) {
             unreadable.extend(self.unmatched_notice(slave, now_ms));
@@ -251,7 +235,10 @@ impl Notices {
 
         self.repeated_ms = Some(now_ms);
         for Entry { notice, sent_ms, is_permanent, .. } in &mut self.stored.entries {
-            if !notice.withdrawn
+            // Before rules version 17, the cluster ignores this withdrawal if the user's scope has changed.
+            let is_recent_denial = notice.subject.starts_with(DENIED_SUBJECT_PREFIX)
+                && now_ms.saturating_sub(notice.to.millis()) <= MAX_SENT_AGE_MS;
+            if (!notice.withdrawn || is_recent_denial)
                 && !*is_permanent
                 && matches!(notice.kind, NoticeKind::Unreadable | NoticeKind::HostName)
             {
@@ -280,21 +267,18 @@ impl Notices {
     }
 }
 
-/// When a report's existing content was written, and the day on which it is billed.
-#[derive(Debug, Clone, Copy)]
-struct ContentPeriod {
-    from_ms: u64,
-    day_start_ms: u64,
-    to_ms: u64,
-}
-
 impl Meter {
     /// Returns the notices that the cluster does not have yet.
     pub(crate) fn unsent_notices(&mut self, now_ms: u64) -> Vec<SlaveNotice> {
         let missing_data = self.missing_data();
+        let state = self.spool.state();
         let notices = &mut self.notices;
+        let mut others = notices.denied_slaves(state);
+        others.extend(self.tailer.missing.uncounted().iter().map(|file| uncounted_notice(&state.slave, file)));
+
         let NoticesFile { entries, outages, unmatched, .. } = &notices.stored;
-        if entries.is_empty() && outages.is_empty() && unmatched.names.is_empty() && missing_data.is_empty() {
+        let has_nothing_new = outages.is_empty() && unmatched.names.is_empty() && missing_data.is_empty();
+        if entries.is_empty() && has_nothing_new && others.is_empty() {
             return Vec::new();
         }
 
@@ -304,7 +288,7 @@ impl Meter {
             notices.stored.entries.iter_mut().for_each(|entry| entry.sent_ms = None);
         }
 
-        notices.set_missing_data(&self.spool.state().slave, &missing_data, now_ms);
+        notices.set_missing_data(&state.slave, &missing_data, others, now_ms);
         notices.repeat_if_due(now_ms);
         notices.forget_old(&missing_data, now_ms);
         notices.save();
@@ -322,7 +306,7 @@ impl Meter {
         // A corrected watch is new, so it cannot make up for all days. They do not become a gap, because the host may
         // have had no logs at the time.
         if let Some(mut notice) = self.notices.unmatched_notice(&self.state().slave, now_ms)
-            && self.notices.stored.unmatched.are_corrected(&self.watch_names, &names)
+            && self.notices.stored.unmatched.are_corrected(&self.watches, &names)
             && let Some(to_ms) = self.unbilled_until_ms(notice.from.millis(), now_ms)
         {
             let old_names = self.notices.unmatched_watches().join(" or ");
@@ -333,7 +317,7 @@ impl Meter {
         }
 
         let unmatched = &mut self.notices.stored.unmatched;
-        unmatched.update(names, self.watch_names.len() + self.metrics.len(), now_ms);
+        unmatched.update(names, self.watches.len() + self.metrics.len(), now_ms);
         if *unmatched != self.notices.saved.unmatched {
             self.notices.save();
         }
@@ -353,28 +337,6 @@ impl Meter {
         lacks_first_day.then_some(final_until_ms.max(oldest_ms))
     }
 
-    /// Records the age of the existing content that a scan has found. Does nothing if an older agent version created
-    /// the state directory, because its creation time is then unknown.
-    pub(super) fn note_first_scans(&mut self, usage: &[Usage], now_ms: u64) {
-        let notices = &mut self.notices;
-        if notices.stored.created_ms.is_none() || usage.is_empty() {
-            return;
-        }
-
-        let existing = usage.iter().filter(|part| part.origin != Origin::Watched).map(|part| part.from_ms);
-        notices.stored.existing_since_ms = existing.chain(notices.stored.existing_since_ms).min();
-
-        // With `existing = "count"`, the very first scan reports content of any age as if it were new.
-        let state = self.spool.state();
-        let undated = total(usage.iter().filter(|part| part.origin == Origin::Watched).map(|part| part.bytes));
-        if undated > 0 && state.scanned_watches.is_empty() {
-            let entry = notices.entry(notice(&state.slave, NoticeKind::ExistingContent, &state.epoch, 0, now_ms));
-            entry.notice.bytes = entry.notice.bytes.saturating_add(undated);
-            entry.sent_ms = None;
-        }
-        notices.save();
-    }
-
     /// Notes a gap on the day of a report that was refused for good. This is not needed for late usage (reports
     /// submitted for a closed day), whose refusals the cluster records itself.
     pub(super) fn note_refusal(&mut self, owner: Option<&String>, request: &Report, reason: &str, now_ms: u64) {
@@ -386,31 +348,6 @@ impl Meter {
             format!("the cluster refused a report ({reason}); see refused.ndjson in the agent's state directory");
         self.notices.add_gap(&request.slave, source, day_ms..=day_ms, &cause);
     }
-
-    /// Notes a counted report if it has content that predates the state directory.
-    pub(super) fn note_existing_content(&mut self, owner: Option<&String>, request: &Report, now_ms: u64) {
-        let NoticesFile { created_ms: Some(created_ms), existing_since_ms, .. } = self.notices.stored else { return };
-        let Some(report) = self.pending(owner, request) else { return };
-        let predates_state_dir = Origin::of(&report.rows) != Origin::Watched && report.at_ms <= created_ms + SLOT_MS;
-        if !predates_state_dir {
-            return;
-        }
-
-        // A report from files covers up to a day, and one from a usage log a quarter of an hour. A report without a time
-        // can be of any age, and counts toward the current day.
-        let is_dated = request.time.is_some();
-        let zone = self.backlog.zone();
-        let since_ms = match existing_since_ms {
-            _ if !is_dated => 0,
-            Some(since_ms) if owner.is_none() => since_ms.max(day_start_ms(zone, report.at_ms)),
-            _ => report.at_ms - report.at_ms % SLOT_MS,
-        };
-        let to_ms = if is_dated { report.at_ms } else { now_ms };
-        let period = ContentPeriod { from_ms: since_ms, day_start_ms: day_start_ms(zone, to_ms), to_ms };
-
-        let report = report.clone();
-        self.notices.note_counted(&request.slave, &report, period);
-    }
 }
 
 fn notice(slave: &str, kind: NoticeKind, subject: &str, from_ms: u64, to_ms: u64) -> SlaveNotice {
@@ -421,6 +358,15 @@ fn notice(slave: &str, kind: NoticeKind, subject: &str, from_ms: u64, to_ms: u64
         from: Timestamp::from_millis(from_ms),
         to: Timestamp::from_millis(to_ms),
         ..SlaveNotice::default()
+    }
+}
+
+fn uncounted_notice(slave: &str, file: &UncountedFile) -> SlaveNotice {
+    let subject = format!("{UNCOUNTED_SUBJECT_PREFIX}{}", file.path);
+    let detail = format!("{} appears to be another program's log, and was not counted", file.path);
+    SlaveNotice {
+        detail: shortened(&detail),
+        ..notice(slave, NoticeKind::Unreadable, &subject, file.from_ms, file.to_ms)
     }
 }
 
