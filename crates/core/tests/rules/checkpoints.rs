@@ -2,7 +2,9 @@
 //! chunk, which the replica's `tests/released.rs` checks.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
+use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
 use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
+use quartermaster_core::domain::accounting::missed_days;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::Outcome;
@@ -11,7 +13,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::Level;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, State};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, restore, system};
@@ -131,6 +133,20 @@ fn state_under_rules_16() -> State {
     world.ledger.state
 }
 
+/// Returns a state with the bytes of an epoch's last report, and with a missed day that has been settled.
+fn state_under_rules_17() -> State {
+    let mut world = World::licensed_under(RULES_17, 100);
+    let day = world.ledger.state.calendar.today;
+    let reports = [day.0 - 1, day.0 + 1].map(|number| report("db-1", number.into(), 20));
+    world.run(world.admin(), Command::ReportUsage { reports: reports.into() });
+
+    let pool = Some("auto_generated_pool_enterprise".into());
+    let estimate = AdjustUsage { day, pool, index: None, bytes: 5, reason: "estimate".into() };
+    world.run(world.admin(), Command::AdjustUsage(Box::new(estimate)));
+    assert!(missed_days::is_settled(&world.ledger.state, &"db-1".into(), day));
+    world.ledger.state
+}
+
 /// The first release's checkpoint. Earlier numbers were of builds before it.
 const FIRST_CHECKPOINT: usize = 8;
 
@@ -167,9 +183,11 @@ fn every_checkpoint_that_was_ever_written_is_loaded_and_written_again_unchanged(
 
 #[test]
 fn the_checkpoints_of_later_rules_are_loaded_and_written_again_unchanged() {
-    for (name, state) in
-        [("checkpoint-rules-15", state_under_rules_15()), ("checkpoint-rules-16", state_under_rules_16())]
-    {
+    for (name, state) in [
+        ("checkpoint-rules-15", state_under_rules_15()),
+        ("checkpoint-rules-16", state_under_rules_16()),
+        ("checkpoint-rules-17", state_under_rules_17()),
+    ] {
         let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
         let golden: Vec<_> = golden_lines(name, &today).into_iter().map(|(_, chunk)| chunk).collect();
 
