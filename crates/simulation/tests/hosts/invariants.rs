@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_core::domain::accounting::{adjustment, late_usage, volume};
+use quartermaster_core::domain::accounting::{figure, late_usage, volume};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::ReportRefusal;
 use quartermaster_core::domain::state::State;
@@ -47,8 +47,7 @@ impl Site {
         let state = self.cluster.state();
         let mut bills = Bills::new();
         for day in (volume::first_day(&state).0..=state.calendar.today.0).map(Day) {
-            let mut volume = volume::on(&state, day).unwrap_or_default();
-            adjustment::apply(&state, day, &mut volume);
+            let volume = figure::billed(&state, day, figure::reported(&state, day).unwrap_or_default());
             for pool in state.pools.names.keys().copied().map(Some).chain([None]) {
                 add(&mut bills, &state, pool, day, volume.bytes_of(pool));
             }

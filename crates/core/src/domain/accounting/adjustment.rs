@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::volume::{self, Volume};
-use super::{Accounting, MAX_DAYS, correction, late_usage, missed_days, notice};
+use super::{Accounting, MAX_DAYS, figure, late_usage, missed_days, notice};
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
@@ -71,62 +71,6 @@ pub fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> impl Iterator<
     starting_at(state, day, pool).take_while(move |one| one.target.day == day && one.target.pool == pool)
 }
 
-/// Returns the sum of a pool's adjustments and corrections on a day.
-#[must_use]
-pub fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
-    of_pool(state, day, pool).map(|one| one.bytes).fold(correction::sum(state, day, pool), i64::saturating_add)
-}
-
-fn late_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
-    late_usage::counted(state, from, to).map(|late| (late.target.clone(), late.bytes))
-}
-
-/// Returns the changes that are not known by slave: late usage, and then adjustments.
-pub fn pool_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
-    late_changes(state, from, to).chain(between(state, from, to).map(|one| (one.target.clone(), one.bytes)))
-}
-
-/// Returns the changes that corrections make.
-pub fn slave_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
-    correction::effects(state, from, to).map(|effect| (effect.target, effect.bytes))
-}
-
-/// Returns everything that changes the reported usage of a range of days.
-pub fn changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
-    pool_changes(state, from, to).chain(slave_changes(state, from, to))
-}
-
-/// Adds a day's [`changes`] to its reported volume.
-pub fn apply(state: &State, day: Day, volume: &mut Volume) {
-    add_changes(state, changes(state, day, day).collect(), volume);
-}
-
-/// Returns a day's reported volume and its late usage, which is the most that can be subtracted.
-pub(super) fn with_late_usage(state: &State, day: Day) -> Volume {
-    let mut reported = volume::on(state, day).unwrap_or_default();
-    add_changes(state, late_changes(state, day, day).collect(), &mut reported);
-    reported
-}
-
-/// Adds changes of one day to its volume.
-pub fn add_changes(state: &State, mut changes: Vec<(Target, i64)>, volume: &mut Volume) {
-    // Additions go first, so that no intermediate result is negative.
-    changes.sort_by_key(|(_, bytes)| *bytes < 0);
-
-    for (target, bytes) in changes {
-        let add = |sum: &mut u64| *sum = sum.saturating_add_signed(bytes);
-        let Some(pool) = target.pool else {
-            add(&mut volume.unpooled_bytes);
-            continue;
-        };
-
-        add(&mut volume.pool_mut(pool).bytes);
-        if let Some(history) = state.pools.histories.get(&pool) {
-            add(&mut volume.stack_mut(&history.stack, 0).used_bytes);
-        }
-    }
-}
-
 pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<Vec<Event>, Refusal> {
     let AdjustUsage { day, pool: name, index, bytes, reason } = request.clone();
     if !state.rules.has_adjustments() {
@@ -136,8 +80,8 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     check_text(Word::INDEX, index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
     check_range(Word::DAY_NUMBER, day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
 
-    let mut reported = with_late_usage(state, day);
-    add_changes(state, slave_changes(state, day, day).collect(), &mut reported);
+    let changes = figure::late_changes(state, day, day).chain(figure::slave_changes(state, day, day));
+    let reported = figure::with_changes(state, figure::reported(state, day).unwrap_or_default(), changes);
     let pool = name.as_ref().map(|name| find_pool(state, name, day, &reported)).transpose()?;
     // Reported usage is not stored by pool and index together, so any index is accepted for the pool.
     let target = Target { day, pool, index };

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::adjustment::{self, MAX_ADJUSTMENTS, MAX_INDEX_CHARS, Target};
 use super::withdrawal::{self, Meter, Withdrawal};
-use super::{Accounting, volume};
+use super::{Accounting, figure, volume};
 use crate::domain::account::right::has_right;
 use crate::domain::account::user::Right;
 use crate::domain::engine::origin::MAX_REASON_CHARS;
@@ -212,8 +212,7 @@ pub fn effects(state: &State, from: Day, to: Day) -> impl Iterator<Item = Effect
 }
 
 /// Returns what corrections add to a pool on a day.
-#[must_use]
-pub fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
+pub(super) fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
     state.accounting.corrections.sums.get(&(day, pool)).map_or(0, |sums| clamped(sums.set + sums.moved))
 }
 
@@ -325,9 +324,10 @@ fn deficit(before: &State, after: &State, event: &UsageCorrected) -> Option<Defi
     }
 
     for (day, pools) in lowered {
-        let reported = adjustment::with_late_usage(after, day);
+        let reported = figure::reported(after, day).unwrap_or_default();
+        let reported = figure::with_changes(after, reported, figure::late_changes(after, day, day));
         for pool in pools {
-            let subtracted = adjustment::sum(after, day, pool).min(0).unsigned_abs();
+            let subtracted = figure::manual_change(after, day, pool).min(0).unsigned_abs();
             let available = reported.bytes_of(pool);
             if subtracted > available {
                 return Some(Deficit { day, pool, subtracted, available });

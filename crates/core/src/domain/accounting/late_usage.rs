@@ -205,6 +205,14 @@ pub fn counted(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Count
     later.map(|(_, counted)| counted).take_while(move |counted| counted.target.day <= to)
 }
 
+/// Returns the sum of a pool's late usage on a day.
+#[must_use]
+pub fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> u64 {
+    let later = state.accounting.late_usage.counted.range(Target { day, pool, index: None }..);
+    let of_pool = later.take_while(|(target, _)| target.day == day && target.pool == pool);
+    of_pool.map(|(_, counted)| counted.bytes.unsigned_abs()).fold(0, u64::saturating_add)
+}
+
 /// Returns the refused reports of a range of days, in the order of the days.
 pub fn refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &RefusedUsage> {
     let later = state.accounting.late_usage.refused.range((from, 0_u64)..);

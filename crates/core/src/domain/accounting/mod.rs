@@ -12,6 +12,7 @@
 pub mod adjustment;
 pub mod correction;
 pub mod demand;
+pub mod figure;
 pub(super) mod forgotten;
 pub mod late_usage;
 pub(super) mod legacy;

@@ -7,7 +7,6 @@ use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
-use crate::domain::usage::day;
 
 /// The volume of one day. Pools and stacks are sorted, and unused ones are omitted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +67,7 @@ impl Volume {
         &mut self.stacks[at].1
     }
 
-    fn plus(mut self, other: Volume) -> Volume {
+    pub(super) fn plus(mut self, other: Volume) -> Volume {
         self.unpooled_bytes = self.unpooled_bytes.saturating_add(other.unpooled_bytes);
         for used in other.pools {
             let sum = self.pool_mut(used.pool);
@@ -96,17 +95,6 @@ pub fn exists(state: &State, day: Day) -> bool {
     day == state.calendar.today
         || state.usage.days.contains_key(&day)
         || state.accounting.volume.on(day).next().is_some()
-}
-
-/// Returns the reported volume of a day, if it [`exists`].
-#[must_use]
-pub fn on(state: &State, day: Day) -> Option<Volume> {
-    let recent = if day == state.calendar.today {
-        Some(Volume::from(&day::totals(state)))
-    } else {
-        state.usage.days.get(&day).map(Volume::from)
-    };
-    state.accounting.volume.on(day).map(|volume| Volume::clone(volume)).chain(recent).reduce(Volume::plus)
 }
 
 /// Archives the totals of a day whose retention period has ended.

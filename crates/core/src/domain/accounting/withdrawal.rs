@@ -11,6 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::correction::{self, Author};
+use super::figure;
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
@@ -61,13 +62,6 @@ pub struct Withdrawal {
     pub is_in_force: bool,
 }
 
-/// Returns the usage that counts against a day's quota: as reported, less what amendments have removed in total.
-#[must_use]
-pub fn counted(state: &State, day: Day, meter: &Meter, reported: DayUse) -> DayUse {
-    let removed = correction::amended(state, day, meter).min(0);
-    DayUse { used_bytes: reported.used_bytes.saturating_add_signed(removed), ..reported }
-}
-
 /// Returns true if a closed day's warning is withdrawn.
 #[must_use]
 pub fn is_withdrawn(state: &State, day: Day, meter: Meter) -> bool {
@@ -88,7 +82,7 @@ fn decide<'a>(
     usage: DayUse,
     cause: impl FnOnce() -> Option<&'a Author>,
 ) -> Option<Withdrawal> {
-    let is_in_force = !counted(state, day, &meter, usage).is_over();
+    let is_in_force = !figure::counted(state, day, &meter, usage).is_over();
     let old = state.accounting.withdrawals.get(&(day, meter.clone()));
     if is_in_force && old.is_none_or(|old| !old.is_in_force) {
         let Author { user, at, .. } = cause()?;

@@ -15,7 +15,7 @@ use super::statement::{Period, SeatDays};
 use crate::domain::accounting::demand::{self, DayDemand};
 use crate::domain::accounting::seats::Unit;
 use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
-use crate::domain::accounting::{adjustment, volume};
+use crate::domain::accounting::{figure, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::{Pool, Quota};
 use crate::domain::seat::history::SeatDay;
@@ -130,7 +130,7 @@ impl<'a> PastDemand<'a> {
 /// Returns the daily volume of each stack. All lists have the same days, so one index addresses a day in each of them.
 pub(in crate::projection) fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
     // Every stack starts out with an idle entry for each day that has data.
-    let has_data = |day: &Day| volume::exists(state, *day) || adjustment::changes(state, *day, *day).next().is_some();
+    let has_data = |day: &Day| volume::exists(state, *day) || figure::changes(state, *day, *day).next().is_some();
     let idle_day =
         |day| StackDay { day, is_known: day_state::of_volume(state, day) != DayState::Unknown, ..StackDay::default() };
     let idle: Vec<StackDay> = period.recent_days(state).filter(has_data).map(idle_day).collect();
@@ -139,13 +139,13 @@ pub(in crate::projection) fn stacks(state: &State, period: Period) -> BTreeMap<N
 
     for (index, &StackDay { day, .. }) in idle.iter().enumerate() {
         // Whether a day was over quota depends on what was reported, so it is decided before the adjustments.
-        let mut volume = volume::on(state, day).unwrap_or_default();
-        for (id, used) in &volume.stacks {
+        let reported = figure::reported(state, day).unwrap_or_default();
+        for (id, used) in &reported.stacks {
             stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].is_over =
                 used.is_over() && !is_withdrawn(state, day, Meter::Stack(id.clone()));
         }
 
-        adjustment::apply(state, day, &mut volume);
+        let volume = figure::billed(state, day, reported);
         for (id, used) in &volume.stacks {
             stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].bytes = used.used_bytes;
         }

@@ -13,7 +13,7 @@ use super::day_state;
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
 use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
-use crate::domain::accounting::{MAX_DAYS, adjustment, late_usage, volume};
+use crate::domain::accounting::{MAX_DAYS, figure, late_usage, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
@@ -141,9 +141,8 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
 
     let mut unpooled = PoolSum::default();
     for day in period.recent_days(state) {
-        let reported = volume::on(state, day).unwrap_or_default();
-        let mut volume = reported.clone();
-        adjustment::apply(state, day, &mut volume);
+        let reported = figure::reported(state, day).unwrap_or_default();
+        let volume = figure::billed(state, day, reported.clone());
 
         let is_unpooled_over_quota = false;
         unpooled.add(day, volume.unpooled_bytes, reported.unpooled_bytes, is_unpooled_over_quota);
@@ -169,7 +168,7 @@ pub fn indexes(state: &State, usage: &UsageHistory, period: Period) -> Vec<(Name
             let (reported, _) = sums.entry(name.clone()).or_default();
             *reported = reported.saturating_add(*bytes);
         }
-        for (target, bytes) in adjustment::changes(state, day, day) {
+        for (target, bytes) in figure::changes(state, day, day) {
             let Some(name) = target.index else { continue };
             let (_, change) = sums.entry(name).or_default();
             *change = change.saturating_add(bytes);

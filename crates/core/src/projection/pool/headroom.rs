@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::domain::account::scope;
-use crate::domain::accounting::adjustment;
+use crate::domain::accounting::figure;
 use crate::domain::event::DayUse;
 use crate::domain::name::{Map, Name};
 use crate::domain::pool::{self, Pool, Quota};
@@ -71,7 +71,7 @@ impl<'a> Headroom<'a> {
 
         let today = state.calendar.today;
         let used = |pool: &Pool| DayUse {
-            used_bytes: pool.used.on(today).saturating_add_signed(adjustment::sum(state, today, Some(pool.uid))),
+            used_bytes: figure::billed_to_pool(state, today, Some(pool.uid), pool.used.on(today)),
             quota_bytes: pool::effective_quota(state, pool, &sized),
         };
         pools().map(|pool| (&pool.name, used(pool))).collect()

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
-use crate::domain::accounting::withdrawal::{self, Meter};
+use crate::domain::accounting::figure;
+use crate::domain::accounting::withdrawal::Meter;
 use crate::domain::event::DayUse;
 use crate::domain::gate::enforcement::{GateState, state_of};
 use crate::domain::license::stack::Stack;
@@ -240,13 +241,13 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
     // A figure that has been corrected today will cause no warning.
     let meter = Meter::Pool(pool.uid);
     let reported = DayUse { used_bytes: quota.used_bytes, quota_bytes: quota.quota_bytes };
-    let used_bytes = withdrawal::counted(state, today, &meter, reported).used_bytes;
+    let used_bytes = figure::counted(state, today, &meter, reported).used_bytes;
     let quota = Quota { used_bytes, ..quota };
 
     // A day that the pool's present quota would have served is not expected to repeat.
     let would_exceed = |day: Day| {
         let usage = state.usage.days.get(&day).and_then(|totals| meter.usage_in(totals));
-        usage.is_none_or(|usage| withdrawal::counted(state, day, &meter, usage).used_bytes > quota.quota_bytes)
+        usage.is_none_or(|usage| figure::counted(state, day, &meter, usage).used_bytes > quota.quota_bytes)
     };
 
     let is_over_today = quota.used_bytes > quota.quota_bytes || (quota.is_near() && quota.runs_out(state).is_some());

@@ -4,7 +4,8 @@
 //! therefore always counts. An earlier one counts until a later day is reported or its own day is final, so that it does
 //! not end at midnight and return with the script's next run.
 
-use crate::domain::accounting::withdrawal::{self, Meter};
+use crate::domain::accounting::figure;
+use crate::domain::accounting::withdrawal::Meter;
 use crate::domain::event::DayUse;
 use crate::domain::license::stack::Stack;
 use crate::domain::pool::Pool;
@@ -44,6 +45,6 @@ fn latest(state: &State, used_today: u64, meter: &Meter) -> Option<Overage> {
     });
     let latest = reported.find(|latest| latest.usage.used_bytes > 0)?;
 
-    let usage = withdrawal::counted(state, latest.day, meter, latest.usage);
+    let usage = figure::counted(state, latest.day, meter, latest.usage);
     usage.is_over().then_some(Overage { usage, ..latest })
 }

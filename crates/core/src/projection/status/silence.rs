@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
-use crate::domain::accounting::volume::{self, Volume};
+use crate::domain::accounting::figure;
+use crate::domain::accounting::volume::Volume;
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::slave::Slave;
 use crate::domain::state::State;
@@ -103,7 +104,7 @@ fn reports_by_pool(state: &State) -> BTreeMap<PoolUid, Reports> {
 /// Returns true if a pool was used every day until its newest report. `volumes` caches the days that were read.
 fn was_steady(state: &State, pool: &Pool, newest: Moment, volumes: &mut BTreeMap<Day, Volume>) -> bool {
     let mut has_usage = |day: Day| {
-        let volume = volumes.entry(day).or_insert_with(|| volume::on(state, day).unwrap_or_default());
+        let volume = volumes.entry(day).or_insert_with(|| figure::reported(state, day).unwrap_or_default());
         volume.bytes_of(Some(pool.uid)) > 0
     };
 

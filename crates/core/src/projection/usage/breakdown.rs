@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 use super::slave_usage::COMBINED;
 use super::{Dimension, OTHER, UsageHistory, totals_on};
 use crate::domain::accounting::adjustment::{self, Target};
-use crate::domain::accounting::correction;
-use crate::domain::accounting::volume::{self, Volume};
+use crate::domain::accounting::volume::Volume;
 use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
+use crate::domain::accounting::{correction, figure};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
@@ -124,9 +124,9 @@ impl<'a> Breakdown<'a> {
     /// Returns the changes to a day's reported usage that this grouping includes.
     fn changes(self, day: Day) -> impl Iterator<Item = (Target, i64)> {
         let has_all = matches!(self.by, By::Pool | By::Stack);
-        let of_pools = has_all.then(|| adjustment::pool_changes(self.state, day, day));
+        let of_pools = has_all.then(|| figure::pool_changes(self.state, day, day));
         let of_slaves =
-            (has_all || self.has_only_corrections(day)).then(|| adjustment::slave_changes(self.state, day, day));
+            (has_all || self.has_only_corrections(day)).then(|| figure::slave_changes(self.state, day, day));
         of_pools.into_iter().flatten().chain(of_slaves.into_iter().flatten())
     }
 
@@ -145,7 +145,7 @@ impl<'a> Breakdown<'a> {
 
         // A move changes only the figures within a pool.
         let mut effects = correction::effects(self.state, day, day).filter(|one| !one.is_move || self.pools.is_some());
-        adjustment::pool_changes(self.state, day, day).any(|(target, _)| self.includes(target.pool))
+        figure::pool_changes(self.state, day, day).any(|(target, _)| self.includes(target.pool))
             || (!self.has_only_corrections(day) && effects.any(|effect| self.includes(effect.target.pool)))
     }
 
@@ -160,7 +160,7 @@ impl<'a> Breakdown<'a> {
         // The day is in the archive. Building a map of thousands of pools for each day of a year is slow, so the pools
         // that get no row are dropped after the total is taken. An adjusted day keeps them all, because `totals` adds
         // them up again.
-        let mut volume = volume::on(self.state, day)?;
+        let mut volume = figure::reported(self.state, day)?;
         let bytes = volume.bytes();
         if !self.is_adjusted(day) {
             volume.pools.retain(|used| {
@@ -179,8 +179,7 @@ impl<'a> Breakdown<'a> {
         }
 
         let reported = reported.unwrap_or_default();
-        let mut volume = Volume::from(&reported);
-        adjustment::add_changes(self.state, self.changes(day).collect(), &mut volume);
+        let volume = figure::with_changes(self.state, Volume::from(&reported), self.changes(day));
         Some(with_volume(reported, volume))
     }
 

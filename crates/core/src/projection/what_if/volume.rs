@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::domain::accounting::{correction, withdrawal};
+use crate::domain::accounting::{correction, figure, withdrawal};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool, PoolUid};
@@ -120,7 +120,7 @@ pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
 /// Returns the stacks and pools that were over their quota on a day. A pool is identified by its name, as in the usage
 /// history, so it includes deleted pools of that name.
 fn over_on(state: &State, day: Day, totals: &DayTotals) -> BTreeSet<Meter> {
-    let is_over = |meter, used: &DayUse| withdrawal::counted(state, day, &meter, *used).is_over();
+    let is_over = |meter, used: &DayUse| figure::counted(state, day, &meter, *used).is_over();
     let stacks = totals.stacks.iter().filter(|(id, used)| is_over(withdrawal::Meter::Stack(Name::clone(id)), used));
     let pools = totals.pools.iter().filter(|(uid, used)| is_over(withdrawal::Meter::Pool(**uid), used));
 

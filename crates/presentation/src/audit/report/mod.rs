@@ -35,7 +35,7 @@ use licenses::Licenses;
 pub use lines::Lines;
 use lines::{Draft, Kind};
 use quartermaster_core::domain::accounting::withdrawal::{self, Withdrawal};
-use quartermaster_core::domain::accounting::{adjustment, late_usage};
+use quartermaster_core::domain::accounting::{adjustment, figure, late_usage};
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
@@ -323,7 +323,7 @@ fn refusal_cells(record: &Record) -> Vec<String> {
 /// which must match the journal's totals to pass verification. Their reasons are left out, because they may name people.
 fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
     let mut corrected: BTreeMap<(Day, Option<PoolUid>), i64> = BTreeMap::new();
-    for (target, bytes) in adjustment::slave_changes(state, scope.from, scope.to) {
+    for (target, bytes) in figure::slave_changes(state, scope.from, scope.to) {
         let sum = corrected.entry((target.day, target.pool)).or_default();
         *sum = sum.saturating_add(bytes);
     }

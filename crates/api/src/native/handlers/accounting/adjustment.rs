@@ -5,7 +5,7 @@
 //! the command is submitted.
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
-use quartermaster_core::domain::accounting::correction;
+use quartermaster_core::domain::accounting::{correction, figure};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::time::Day;
@@ -88,7 +88,7 @@ fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
 /// that the request replaces.
 pub(super) fn check_index(call: &Call, day: Day, index: &str, replaced: i64, subtracted: u64) -> Result<()> {
     let reported = call.view().usage.on(day, Dimension::Index).get(index).copied().unwrap_or(0);
-    let changes = adjustment::changes(&call.view().state, day, day);
+    let changes = figure::changes(&call.view().state, day, day);
     let of_index = changes.filter(|(target, _)| target.index.as_deref() == Some(index)).map(|(_, bytes)| bytes);
     let available = reported.saturating_add_signed(of_index.fold(0, i64::saturating_add).saturating_sub(replaced));
 

@@ -1,6 +1,7 @@
 //! Findings for the causes of messages. A finding has the text of its message, and adds the advice.
 
-use quartermaster_core::domain::accounting::withdrawal::{self, Meter};
+use quartermaster_core::domain::accounting::figure;
+use quartermaster_core::domain::accounting::withdrawal::Meter;
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::license::warning::is_near_violation;
@@ -136,5 +137,5 @@ fn is_corrected(state: &State, cause: &Cause<'_>) -> bool {
         Cause::StackOver(stack) => (Meter::Stack(stack.id.clone()), stack.used.on(today), stack.quota_bytes),
         _ => return false,
     };
-    !withdrawal::counted(state, today, &meter, DayUse { used_bytes, quota_bytes }).is_over()
+    !figure::counted(state, today, &meter, DayUse { used_bytes, quota_bytes }).is_over()
 }

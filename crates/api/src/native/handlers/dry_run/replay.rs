@@ -11,7 +11,7 @@ use std::sync::Arc;
 use hex::FromHex as _;
 use quartermaster_core::domain::account::license;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::cluster::settings::MAX_RETENTION_DAYS;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::event::{DayUse, Event};
@@ -175,7 +175,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     if first_known_day > from && !notes.is_empty() {
         notes.push(format!("No usage data is available before {first_known_day}."));
     }
-    if !notes.is_empty() && adjustment::pool_changes(&before.state, from, today).next().is_some() {
+    if !notes.is_empty() && figure::pool_changes(&before.state, from, today).next().is_some() {
         notes.push("Like warnings, the replay leaves out adjustments and late usage.".to_owned());
     }
 

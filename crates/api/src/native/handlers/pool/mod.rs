@@ -11,7 +11,7 @@ pub(super) mod owned;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::StatusCode;
-use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, SlaveId};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
@@ -178,8 +178,7 @@ fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<Str
 /// Converts a pool to its API form, without the usage and labels of its slaves, which only `one` adds.
 fn to_schema(state: &State, view: &PoolView<'_>) -> schema::Pool {
     let pool = view.pool;
-    // Operators can correct wrongly reported usage. The response shows the corrected figure beside the reported one.
-    let correction = adjustment::sum(state, state.calendar.today, Some(pool.uid));
+    let billed = figure::billed_to_pool(state, state.calendar.today, Some(pool.uid), view.used_bytes);
     schema::Pool {
         name: pool.name.to_string(),
         stack: pool.stack.to_string(),
@@ -187,7 +186,7 @@ fn to_schema(state: &State, view: &PoolView<'_>) -> schema::Pool {
         quota_bytes: view.quota_bytes,
         effective_quota_bytes: view.effective_quota_bytes,
         used_bytes: view.used_bytes,
-        adjusted_bytes: (correction != 0).then(|| view.used_bytes.saturating_add_signed(correction)),
+        adjusted_bytes: (billed != view.used_bytes).then_some(billed),
         state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
         gate: state.rules.has_gates().then(|| gate::view(state, pool)),
         slaves: pool.members.written(),

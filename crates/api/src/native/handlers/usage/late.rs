@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::accounting::late_usage::{self, CountedUsage};
-use quartermaster_core::domain::accounting::volume;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::MAX_REPORTS_PER_INTENT;
@@ -129,7 +129,7 @@ fn significant_changes(state: &State) -> Vec<&CountedUsage> {
         let last_day = changes.iter().map(|late| late.target.day).max().unwrap_or_default();
         let mut reported: u64 = 0;
         for day in (0..COMPARED_DAYS).map(|age| last_day.back(age)) {
-            let volume = volumes.entry(day).or_insert_with(|| volume::on(state, day).unwrap_or_default());
+            let volume = volumes.entry(day).or_insert_with(|| figure::reported(state, day).unwrap_or_default());
             reported = reported.saturating_add(volume.bytes_of(pool));
         }
         if total_bytes(&changes).saturating_mul(NEGLIGIBLE_RATIO) > reported {

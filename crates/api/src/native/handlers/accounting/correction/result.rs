@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::accounting::correction::{self, SlaveDay};
 use quartermaster_core::domain::accounting::withdrawal::{self, Meter};
+use quartermaster_core::domain::accounting::{adjustment, figure};
 use quartermaster_core::domain::event::DayTotals;
 use quartermaster_core::domain::gate::policy::GatePolicy;
 use quartermaster_core::domain::pool::{PoolUid, Quota};
@@ -67,7 +67,7 @@ fn warning(state: &State, day: Day, pool: PoolUid, today: &DayTotals) -> Option<
     let meter = Meter::Pool(pool);
     if day == state.calendar.today {
         let reported = meter.usage_in(today).filter(|usage| usage.is_over())?;
-        let is_over = withdrawal::counted(state, day, &meter, reported).is_over();
+        let is_over = figure::counted(state, day, &meter, reported).is_over();
         return Some(if is_over { CorrectedWarning::Stands } else { CorrectedWarning::Avoided });
     }
 
@@ -84,7 +84,7 @@ fn closing_gate(state: &State, pool: PoolUid) -> Option<String> {
     let policy = GatePolicy::of(state, &pool.name);
 
     let reported = pool.used.on(state.calendar.today);
-    let corrected = reported.saturating_add_signed(adjustment::sum(state, state.calendar.today, Some(pool.uid)));
+    let corrected = figure::billed_to_pool(state, state.calendar.today, Some(pool.uid), reported);
     let closes = |bytes: u64| u128::from(bytes) * WHOLE_BUDGET >= u128::from(budget) * u128::from(policy.close_at);
     if policy.warn_only || closes(reported) || !closes(corrected) {
         return None;

@@ -8,7 +8,7 @@ pub(in crate::native) mod licenses;
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::accounting::adjustment;
+use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
@@ -60,10 +60,10 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     if !past.stacks.is_empty() {
         renewals.notes.extend(period::provisional_note(state, period));
     }
-    if adjustment::pool_changes(state, period.from, period.to).next().is_some() {
+    if figure::pool_changes(state, period.from, period.to).next().is_some() {
         renewals.notes.push("The volume includes adjustments or late usage, which warnings do not follow.".to_owned());
     }
-    if adjustment::slave_changes(state, period.from, period.to).next().is_some() {
+    if figure::slave_changes(state, period.from, period.to).next().is_some() {
         renewals
             .notes
             .push("The volume includes corrections of slaves. True-up reports show it as reported.".to_owned());
