@@ -2,12 +2,10 @@
 
 use ::metrics::counter;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{Format, License, LicenseId};
-use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::signing::{LicenseError, format_name, read_license};
-use quartermaster_replica::{Consistency, Reply, metrics};
+use quartermaster_replica::{Reply, metrics};
 
 use super::Call;
 use super::error::ApiError;
@@ -35,20 +33,12 @@ pub(super) fn explain(problem: &LicenseError, format: Format) -> String {
 }
 
 impl Call {
-    /// Reads a document and verifies it with the keys that the cluster trusts. If this node does not know the key, it
-    /// checks again with the newest state, because another node may have added the key a moment ago.
+    /// Reads a document and verifies it with the keys that the cluster trusts.
     ///
     /// # Errors
-    /// Fails if `text` is not a valid license for this site, or this node cannot get the latest state.
-    pub async fn read_license(&self, text: &str) -> Result<License, ApiError> {
-        let read = |keys: &Map<Name, TrustedKey>| read_license(text, keys);
-        let license = match read(&self.view().state.licensing.keys) {
-            Err(LicenseError::UnknownKey { .. }) => {
-                let view = self.cx.replica.view(Consistency::Linearizable, self.head.deadline).await?;
-                read(&view.state.licensing.keys)?
-            }
-            other => other?,
-        };
+    /// Fails if `text` is not a valid license for this site.
+    pub fn read_license(&self, text: &str) -> Result<License, ApiError> {
+        let license = read_license(text, &self.view().state.licensing.keys)?;
 
         // A license for a vendor's own program names the sites at which it is valid. A node takes its site id from its
         // cluster's certificates.
@@ -82,7 +72,7 @@ impl Call {
         body: &[u8],
         command: impl FnOnce(Box<License>) -> Command + Send,
     ) -> Result<(Reply, LicenseId), ApiError> {
-        let result = match self.read_license(text).await {
+        let result = match self.read_license(text) {
             Ok(license) => {
                 let id = license.id;
                 self.submit(command(Box::new(license)), body).await.map(|reply| (reply, id))

@@ -6,13 +6,12 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Consistency, Reply, Unavailable};
 
 use super::error::ApiError;
 use super::request::Head;
 use super::{Context, idempotency_key, submit};
-use crate::auth::{AuthError, Caller, Credentials, token};
+use crate::auth::{Caller, Credentials, token};
 
 /// A request for a token.
 pub struct TokenRequest {
@@ -26,8 +25,7 @@ pub struct TokenRequest {
     pub ttl_ms: u64,
 }
 
-/// Checks a password against this node's state, and again against the latest state if the password has changed since.
-/// Returns the caller and the lifetime of a login token in milliseconds.
+/// Checks a password against the latest state. Returns the caller and the lifetime of a login token in milliseconds.
 ///
 /// # Errors
 /// Fails if the password is wrong, or this node cannot check it.
@@ -37,24 +35,10 @@ pub async fn check_password(
     user: String,
     password: String,
 ) -> Result<(Caller, u64), ApiError> {
-    let local = cx.replica.view(Consistency::Stale, head.deadline).await?;
-    let version = |state: &State| state.accounts.users.get(user.as_str()).map(|user| user.password_version);
-    let local_version = version(&local.state);
-
-    let credentials = Credentials::Password { user: user.clone(), password };
-    let caller = match cx.access.authenticate(&credentials, &local.state, head.peer).await {
-        Err(AuthError::Wrong) => {
-            let latest = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-            if version(&latest.state) == local_version {
-                return Err(AuthError::Wrong.into());
-            }
-            cx.access.authenticate(&credentials, &latest.state, head.peer).await?
-        }
-        other => other?,
-    };
-
-    fair_use::check_journal(&local.state, &caller.actor.user)?;
-    Ok((caller, local.state.settings.session_ms))
+    let state = cx.replica.view(Consistency::Linearizable, head.deadline).await?.state;
+    let caller = cx.access.authenticate(&Credentials::Password { user, password }, &state, head.peer).await?;
+    fair_use::check_journal(&state, &caller.actor.user)?;
+    Ok((caller, state.settings.session_ms))
 }
 
 /// Creates a token, and returns its secret and its metadata. Only the secret's hash is stored, so a retry with the same

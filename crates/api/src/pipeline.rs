@@ -308,9 +308,9 @@ impl From<AuthError> for Denial {
 
 /// Authenticates the caller and checks the required right.
 ///
-/// A read uses one view for both authentication and its response. A write checks this node's possibly stale state,
-/// which avoids a round trip to the leader, and fetches the latest state only if that check fails. This is safe because
-/// the cluster checks the caller again when it decides the write.
+/// One view serves for both authentication and the handler. It has the latest state, unless the client or the route
+/// settles for a stale one. Such a route fetches the latest state only if the check fails. This is safe because the
+/// cluster checks the caller again when it decides the write.
 async fn authenticate(
     cx: &Context,
     head: &Head,
@@ -318,7 +318,8 @@ async fn authenticate(
     route: &Route,
 ) -> Result<(Caller, View), ApiError> {
     let is_read = is_read(head, route);
-    let consistency = if is_read { consistency(head)? } else { Consistency::Stale };
+    let of_write = if route.takes_stale_view { Consistency::Stale } else { Consistency::Linearizable };
+    let consistency = if is_read { consistency(head)? } else { of_write };
     let view = cx.replica.view(consistency, head.deadline).await?;
 
     let denial = match check_access(cx, credentials, &view, head, route).await {
@@ -331,6 +332,9 @@ async fn authenticate(
     }
     if is_read || matches!(error, AuthError::Busy | AuthError::LockedOut { .. }) {
         return Err(error.into());
+    }
+    if consistency == Consistency::Linearizable {
+        return Err(denial.into_error(cx, head, route));
     }
 
     // If the state has not changed, a second check would fail too. Tokens are the exception: the first check may have

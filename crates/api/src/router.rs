@@ -73,6 +73,9 @@ pub struct Route {
     pub is_for_owners: bool,
     /// True if the route accepts a lapsed token, to let a job keep its seats.
     pub is_for_lapsed: bool,
+    /// True if a write gets this node's own state, which may be outdated, instead of waiting for the latest one. Neither
+    /// its command nor its response may depend on that state.
+    pub takes_stale_view: bool,
     /// The query parameters of a native route.
     pub query: &'static [Parameter],
     /// The names of the query parameters that the vendor's product accepts.
@@ -211,6 +214,7 @@ impl Route {
             is_read_only: false,
             is_for_owners: false,
             is_for_lapsed: false,
+            takes_stale_view: false,
             query: &[],
             vendor_query: &[],
             permission: "",
@@ -228,6 +232,10 @@ impl Route {
 
     pub(super) const fn for_lapsed(self) -> Route {
         Route { is_for_lapsed: true, ..self }
+    }
+
+    pub(super) const fn stale_view(self) -> Route {
+        Route { takes_stale_view: true, ..self }
     }
 
     pub(super) const fn long(self) -> Route {

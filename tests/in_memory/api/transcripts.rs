@@ -10,44 +10,89 @@
 //! stands for a document that the test's own issuer signed, `FORM_LICENSE(STACK)` for the same as a form's value, and
 //! `SIGNED(FORMAT CLAIM; CLAIM)` for a document of another format.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
+use quartermaster_api::DialectId;
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::FORMATS;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_replica::View;
 use quartermaster_testkit::recording::{Exchange, OldRules, Playback, check_directory};
 
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};
 
 const ISSUER: &str = include_str!("transcripts/issuer.pem");
 
+fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    std::fs::read_dir(folder).expect("is there").map(|entry| entry.expect("reads").path())
+}
+
+fn dialects() -> impl Iterator<Item = PathBuf> {
+    entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts")).filter(|path| path.is_dir())
+}
+
+fn cluster_for(dialect: &Path, rules: Rules) -> Cluster {
+    let cluster = Cluster::under(rules);
+    if dialect.ends_with("elastic") {
+        cluster.begin();
+    }
+    cluster
+}
+
 #[test]
 fn every_transcript_still_reads_the_same() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts");
-    let entries = std::fs::read_dir(folder).expect("is there").map(|entry| entry.expect("reads").path());
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("starts");
 
     let mut problems = Vec::new();
-    for dialect in entries.filter(|path| path.is_dir()) {
+    for dialect in dialects() {
         problems.extend(check_directory(&dialect, OldRules::PREVIOUS, |rules, text| {
-            let cluster = Cluster::under(rules);
-            if dialect.ends_with("elastic") {
-                cluster.begin();
-            }
-            runtime.block_on(play(cluster, text))
+            runtime.block_on(play(cluster_for(&dialect, rules), text, false))
         }));
     }
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-async fn play(cluster: Cluster, transcript: &str) -> Playback {
-    let mut player = Player { cluster, token: String::new(), functions: Vec::new(), exchanges: Vec::new() };
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_follower_gives_the_leaders_result_for_every_kind_of_write() {
+    let routes = DialectId::ALL.iter().flat_map(|dialect| dialect.router().routes()).filter(|route| !route.reads());
+    let mut untested: BTreeSet<(&str, &str)> = routes.map(|route| (route.method, route.path)).collect();
+
+    for dialect in dialects() {
+        for file in entries(&dialect).filter(|file| file.extension().is_some_and(|it| it == "http")) {
+            let text = std::fs::read_to_string(&file).expect("reads");
+            let leader = play(cluster_for(&dialect, NEWEST_RULES), &text, false).await;
+            let follower = play(cluster_for(&dialect, NEWEST_RULES), &text, true).await;
+            for (expected, found) in leader.exchanges.iter().zip(&follower.exchanges) {
+                assert_eq!(found.response, expected.response, "{}: {}", file.display(), expected.request);
+                untested.retain(|(method, path)| !is_for_route(&expected.request, method, path));
+            }
+        }
+    }
+    assert!(untested.is_empty(), "no transcript has {untested:?}");
+}
+
+/// Returns true if a request line has a route's method, and a path that fits its template.
+fn is_for_route(request: &str, method: &str, template: &str) -> bool {
+    let words: Vec<&str> = request.split([' ', '?']).collect();
+    let fits = |(found, expected): (&str, &str)| found == expected || expected.starts_with('{');
+    let (path, template) = (words[1].split('/'), template.split('/'));
+    words[0] == method && path.clone().count() == template.clone().count() && path.zip(template).all(fits)
+}
+
+/// If `lags` is true, each write goes to a node that has not yet applied the previous change.
+async fn play(cluster: Cluster, transcript: &str, lags: bool) -> Playback {
+    let previous = lags.then(|| cluster.in_memory.view());
+    let mut player = Player { cluster, previous, token: String::new(), functions: Vec::new(), exchanges: Vec::new() };
     let mut text = String::new();
     for block in transcript.split_inclusive("===\n") {
         text.push_str(&player.play(block.strip_suffix("===\n").unwrap_or(block)).await);
@@ -57,6 +102,8 @@ async fn play(cluster: Cluster, transcript: &str) -> Playback {
 
 struct Player {
     cluster: Cluster,
+    /// The view from before the latest change, if the node lags.
+    previous: Option<View>,
     token: String,
     functions: Vec<String>,
     exchanges: Vec<Exchange>,
@@ -102,7 +149,7 @@ impl Player {
         }
         let body = self.filled(&lines.collect::<Vec<_>>().join("\n"));
         let preview = self.preview(method, &target, &headers, &body).await;
-        let (response, text) = self.cluster.ask(method, &target, headers, &body).await;
+        let (response, text) = self.ask(method, &target, headers, &body).await;
         // A dry run shows a license that is already installed, whereas the real request is refused.
         let shown = target == "/api/v1/licenses" && text.contains("license_exists");
         if let Some(preview) = preview.filter(|_| !shown) {
@@ -119,6 +166,21 @@ impl Player {
         let block = format!("{request}---\n{response}===\n");
         self.exchanges.push(Exchange { request: request_line.to_owned(), response });
         block
+    }
+
+    async fn ask(&mut self, method: &str, target: &str, headers: HeaderMap, body: &str) -> (Response, String) {
+        let in_memory = &self.cluster.in_memory;
+        let before = in_memory.view();
+        if let Some(previous) = self.previous.clone().filter(|_| !matches!(method, "GET" | "HEAD" | "OPTIONS")) {
+            in_memory.lag(previous);
+        }
+
+        let response = self.cluster.ask(method, target, headers, body).await;
+        let after = in_memory.view();
+        if let Some(previous) = self.previous.as_mut().filter(|_| after.state.heads != before.state.heads) {
+            *previous = before;
+        }
+        response
     }
 
     /// Sends a write of our own API as a dry run, in both ways, and checks that it changed nothing. Returns the status,

@@ -17,7 +17,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::elastic::{self, Envelope};
 use quartermaster_core::signing::{Document, LicenseError};
 use quartermaster_presentation::refusal_messages;
-use quartermaster_replica::{Consistency, metrics};
+use quartermaster_replica::metrics;
 use quartermaster_types::text;
 
 use super::json::{Node, list, object};
@@ -281,7 +281,7 @@ async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<Upl
         call.cx.rejected_writes.license(&call.head, &call.caller().actor.user, "signed basic licenses are refused");
         return Err(Refusal::SignedBasicRefused.into());
     }
-    let Some(license) = verify(call, Document::Elastic(Box::new(envelope))).await? else {
+    let Some(license) = verify(call, &Document::Elastic(Box::new(envelope)))? else {
         return Ok(UploadOutcome::Unverified);
     };
 
@@ -310,18 +310,9 @@ fn choose_license(mut envelopes: Vec<Envelope>, state: &State) -> Option<Envelop
     (!envelopes.is_empty()).then(|| envelopes.swap_remove(unexpired.unwrap_or(0)))
 }
 
-/// Returns the license if a trusted key signed it. Another node may have added the key a moment ago, so an unknown key
-/// is looked up again in the latest state.
-async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
-    let read = match document.read(&call.view().state.licensing.keys) {
-        Err(LicenseError::UnknownKey { .. }) => {
-            let view = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
-            document.read(&view.state.licensing.keys)
-        }
-        other => other,
-    };
-
-    match read {
+/// Returns the license if a trusted key signed it.
+fn verify(call: &Call, document: &Document) -> Result<Option<License>> {
+    match document.read(&call.view().state.licensing.keys) {
         Ok(license) => Ok(Some(license)),
         Err(
             problem @ (LicenseError::UnknownKey { .. }

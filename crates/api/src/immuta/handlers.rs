@@ -112,7 +112,7 @@ pub(super) async fn add(call: &mut Call) -> Result {
 
     // Errors are ignored here, because `install_license` reads the key again, reports them and counts them in the
     // metrics.
-    if call.read_license(&text).await.is_ok_and(|license| license.format != Format::Immuta) {
+    if call.read_license(&text).is_ok_and(|license| license.format != Format::Immuta) {
         return Err(LicenseError::Unreadable("the license key is for another product".to_owned()).into());
     }
 
@@ -135,14 +135,13 @@ fn number_of(state: &State, id: &LicenseId) -> Option<u64> {
     state.accounts.licenses.get(*id).map(|entry| entry.number)
 }
 
-/// Deletes a license and returns it as it was. The lookup uses a linearizable read, so that it finds a license that was
-/// just added through another node.
+/// Deletes a license and returns it as it was.
 pub(super) async fn delete(call: &mut Call) -> Result {
     let number = parse_number(call.path_param(0))?;
     let limit = call.cx.limits.login_bytes;
     call.body.read(&call.head, limit).await?;
 
-    let before = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
+    let before = call.view().clone();
     let state = &before.state;
     let row = row(state, number)?;
     let license = row.license.id;

@@ -6,6 +6,9 @@
 //! A `quick` route may run on the thread that received the request, a `long` one gets an extended deadline, and a
 //! `versioned` one supports `ETag` and `If-Match`. `for_owners` also admits the owners of pools who lack the
 //! permission. `for_lapsed` also admits tokens that are no longer valid except for their seats.
+//!
+//! A write waits for the cluster's latest state, unless it has `stale_view`. That saves the frequent routes of reporters
+//! and seats a round trip to the leader, and lets those for members answer a dry run without a majority.
 
 use std::sync::LazyLock;
 
@@ -307,7 +310,7 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::Agent>())
         .query(&[LIMIT, AFTER, ALL, SEARCH]),
     async_route("POST", "/api/v1/agents", REPORT_USAGE, |call| Box::pin(agent::check_in(call)))
-        .operation("checkInAgent", "Report an agent's problems and the gates that it enforces")
+        .operation("checkInAgent", "Report an agent's problems and the gates that it enforces").stale_view()
         .request(one::<schema::AgentCheckIn>())
         .quick(),
     async_route("DELETE", "/api/v1/agents/{name}", EDIT_POOLS, |call| Box::pin(agent::forget(call)))
@@ -376,7 +379,7 @@ pub static ROUTES: &[Route] = &[
         .response(one::<schema::Message>())
         .query(&[PLAIN]),
     async_route("POST", "/api/v1/usage", REPORT_USAGE, |call| Box::pin(usage::report(call)))
-        .operation("reportUsage", "Report usage as a single report, a batch, or a stream (application/x-ndjson)")
+        .operation("reportUsage", "Report usage as a single report, a batch, or a stream (application/x-ndjson)").stale_view()
         .request(one_or_lines::<schema::UsageRequest>())
         .response(one_or_lines::<schema::UsageAnswer>())
         .statuses(&[StatusCode::OK, StatusCode::UNPROCESSABLE_ENTITY])
@@ -504,7 +507,7 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::Seat>())
         .query(&[LIMIT, AFTER, ALL, filter("type"), filter("user"), filter("address"), SESSION_STATE, SEARCH]),
     async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
-        .operation("checkout", "Check out a seat and any requested workers, or join the queue; returns 202 if queued")
+        .operation("checkout", "Check out a seat and any requested workers, or join the queue; returns 202 if queued").stale_view()
         .for_lapsed()
         .request(one::<schema::CheckoutRequest>())
         .response(one::<schema::SeatAnswer>())
@@ -519,12 +522,12 @@ pub static ROUTES: &[Route] = &[
         .quick(),
     async_route("DELETE", "/api/v1/sessions/{id}", AUTHENTICATED, |call| Box::pin(session::give_back(call)))
         .integer_id()
-        .operation("returnSession", "Return your seat, or leave the queue")
+        .operation("returnSession", "Return your seat, or leave the queue").stale_view()
         .for_lapsed()
         .quick(),
     async_route("POST", "/api/v1/sessions/{id}/beat", TAKE_SEATS, |call| Box::pin(session::heartbeat(call)))
         .integer_id()
-        .operation("beatSession", "Renew your session, or renew your queue entry and wait for a seat")
+        .operation("beatSession", "Renew your session, or renew your queue entry and wait for a seat").stale_view()
         .for_lapsed()
         .request(one::<schema::BeatRequest>())
         .response(one::<schema::Seat>())
@@ -532,7 +535,7 @@ pub static ROUTES: &[Route] = &[
         .long(),
     async_route("POST", "/api/v1/sessions/{id}/claim", TAKE_SEATS, |call| Box::pin(session::claim(call)))
         .integer_id()
-        .operation("claimSession", "Replace your session's token with a new one")
+        .operation("claimSession", "Replace your session's token with a new one").stale_view()
         .for_lapsed()
         .response(one::<schema::SeatAnswer>())
         .quick()
@@ -601,20 +604,20 @@ pub static ROUTES: &[Route] = &[
         Box::pin(cluster::promote(call))
     })
     .integer_id()
-    .operation("promote", "Promote a caught-up learner to a voter")
+    .operation("promote", "Promote a caught-up learner to a voter").stale_view()
     .response(one::<schema::Cluster>()),
     async_route("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
         .integer_id()
-        .operation("updateMember", "Change a member's addresses; omitted fields are unchanged")
+        .operation("updateMember", "Change a member's addresses; omitted fields are unchanged").stale_view()
         .request(one::<schema::MemberAddresses>())
         .response(one::<schema::Cluster>()),
     async_route("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| {
         Box::pin(cluster::remove_member(call))
     })
     .integer_id()
-    .operation("removeMember", "Remove a member permanently; its id is never used again"),
+    .operation("removeMember", "Remove a member permanently; its id is never used again").stale_view(),
     async_route("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
-        .operation("transferLeader", "Transfer leadership to a voter")
+        .operation("transferLeader", "Transfer leadership to a voter").stale_view()
         .request(one::<schema::NewLeader>())
         .response(one::<schema::Cluster>()),
     async_route("POST", "/api/v1/cluster/upgrade", MANAGE_CLUSTER, |call| Box::pin(cluster::upgrade_rules(call)))
@@ -624,7 +627,7 @@ pub static ROUTES: &[Route] = &[
         )
         .response(one::<schema::Cluster>()),
     async_route("POST", "/api/v1/cluster/time", MANAGE_CLUSTER, |call| Box::pin(cluster::set_time(call)))
-        .operation("setTime", "Reset cluster time to match the clocks of a majority of nodes")
+        .operation("setTime", "Reset cluster time to match the clocks of a majority of nodes").stale_view()
         .response(one::<schema::Cluster>()),
     async_route("GET", "/api/v1/journal", READ_JOURNAL, |call| Box::pin(journal::list(call)))
         .operation(

@@ -142,7 +142,7 @@ async fn replace(call: &mut Call) -> Result {
     }
 
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    let license = call.read_license(&license_text(&body)?).await?;
+    let license = call.read_license(&license_text(&body)?)?;
     if license.format != Format::Redis {
         return Err(LicenseError::Unreadable("the license is for another product".to_owned()).into());
     }

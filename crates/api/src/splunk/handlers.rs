@@ -8,7 +8,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::LicenseId;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::LicenseError;
-use quartermaster_replica::{Consistency, Reply, View};
+use quartermaster_replica::{Reply, View};
 
 use super::list::query::ListQuery;
 use super::list::{self, feed};
@@ -114,11 +114,9 @@ async fn write(call: &mut Call, args: &Args, mode: Mode) -> Result {
         Action::RemoveLicense => {
             let license = fields::license_id(name).ok_or_else(|| missing(name))?;
             // The licenses of other products do not exist in this dialect, so it must not remove them.
-            let fresh = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
-            if fresh.state.licensing.licenses.get(&license).is_some_and(|license| !fields::is_metered(license)) {
+            if call.view().state.licensing.licenses.get(&license).is_some_and(|license| !fields::is_metered(license)) {
                 return Err(missing(name));
             }
-            drop(fresh);
             let reply = call.submit(Command::RemoveLicense { license }, b"").await?;
             respond(call, &reply.view, mode, ResponseEntry::Nothing).await
         }
@@ -256,8 +254,8 @@ async fn repaired_payload(call: &Call, args: &Args, payload: &str) -> String {
     let pasted =
         args.pasted("payload").filter(|pasted| pasted != payload && payload.len() <= call.cx.limits.license_bytes);
     if let Some(pasted) = pasted
-        && call.read_license(without_padding(payload)).await.is_err()
-        && call.read_license(without_padding(&pasted)).await.is_ok()
+        && call.read_license(without_padding(payload)).is_err()
+        && call.read_license(without_padding(&pasted)).is_ok()
     {
         return pasted;
     }

@@ -27,7 +27,7 @@ use crate::apply::state::{self, AppliedState};
 use crate::read::as_of::{Archive, AsOf, Scope};
 use crate::read::published_state::FrozenState;
 use crate::read::queue_watch::{Departures, QueueWatch};
-use crate::{MemberStatus, Page, PageBack, Reply, Status, View};
+use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, View};
 
 /// A replica that keeps one ledger in memory.
 pub struct InMemory {
@@ -51,6 +51,8 @@ struct Inner {
     checkpoints: BTreeMap<u64, Vec<Vec<u8>>>,
     /// The position up to which bulk records were dropped.
     dropped: u64,
+    /// What stale reads return, until the next write or linearizable read.
+    lagging_view: Option<View>,
 }
 
 impl InMemory {
@@ -66,6 +68,7 @@ impl InMemory {
                 journal: Vec::new(),
                 checkpoints: BTreeMap::new(),
                 dropped: 0,
+                lagging_view: None,
             }),
             as_of: AsOf::default(),
             queue_watch: QueueWatch::default(),
@@ -170,6 +173,17 @@ impl InMemory {
         self.inner.lock().view()
     }
 
+    /// Acts as a follower that has only applied the records of an earlier view.
+    pub fn lag(&self, view: View) {
+        self.inner.lock().lagging_view = Some(view);
+    }
+
+    pub(crate) fn read(&self, consistency: Consistency) -> View {
+        let mut inner = self.inner.lock();
+        inner.lagging_view.take_if(|_| consistency == Consistency::Linearizable);
+        inner.lagging_view.clone().unwrap_or_else(|| inner.view())
+    }
+
     /// Returns the journal's records after a position.
     pub fn journal(&self, page: Page) -> Vec<StoredRecord> {
         let journal = &self.inner.lock().journal;
@@ -262,6 +276,7 @@ impl Inner {
         // count. Only the first batch after an outage reports that outage.
         let stamp = Stamp { times_set: self.ledger.state.times_set, ..self.stamp };
         self.stamp.after_outage = false;
+        self.lagging_view = None;
 
         let mut applied = Vec::new();
         self.ledger.apply(&stamp, intent, |state, result, _| {

@@ -79,7 +79,7 @@ impl Replica {
     /// Fails if a linearizable read finds no quorum before `deadline`.
     pub async fn view(&self, consistency: Consistency, deadline: Instant) -> Result<View, Unavailable> {
         match self {
-            Replica::InMemory(in_memory) => Ok(in_memory.view()),
+            Replica::InMemory(in_memory) => Ok(in_memory.read(consistency)),
             Replica::Cluster(cluster) => cluster.view(consistency, deadline).await,
         }
     }

@@ -7,12 +7,20 @@ use std::sync::Arc;
 use super::event::SeatEvent;
 use crate::domain::name::Name;
 use crate::domain::state::State;
+use crate::domain::time::Moment;
 
 /// Returns how many proofs of a type are valid although their seats have ended.
 #[must_use]
 pub fn without_seat(state: &State, seat_type: &Name) -> u64 {
     let of_type = state.seats.proofs.range((seat_type.clone(), 0)..=(seat_type.clone(), u64::MAX));
     of_type.filter(|((_, id), until)| **until > state.now && !state.seats.sessions.contains_key(id)).count() as u64
+}
+
+/// Returns the end of a proof that outlasts its seat, if it is still valid.
+#[must_use]
+pub fn valid_until(state: &State, id: u64) -> Option<Moment> {
+    let mut valid = state.seats.proofs.iter().filter(|(_, until)| **until > state.now);
+    valid.find_map(|((_, session), until)| (*session == id).then_some(*until))
 }
 
 /// Remembers the proofs that would outlast their seats after this event. Call it before the event is applied.

@@ -255,7 +255,7 @@ pub(in crate::native) async fn install(call: &mut Call) -> Result {
 }
 
 async fn preview_install(call: &mut Call, text: &str) -> Result {
-    let verified = call.read_license(text).await?;
+    let verified = call.read_license(text)?;
     let command = Command::InstallLicense { license: Box::new(verified.clone()), replaced: None };
     match call.submit(command, b"").await {
         Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {}

@@ -83,7 +83,7 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
     for (index, planned) in licenses.iter().enumerate() {
         let ids = parse_ids(planned.instead_of.iter().map(String::as_str))?;
         let replaced = (!ids.is_empty()).then(|| ids.clone());
-        let result = call.read_license(&planned.document).await.and_then(|license| {
+        let result = call.read_license(&planned.document).and_then(|license| {
             decide(&after, &call.caller().actor, Command::InstallLicense { license: Box::new(license), replaced })
         });
         match result {

@@ -19,7 +19,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::queue::WaitReason;
-use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session, cover};
+use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session, cover, proofs};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seat::{self, SeatView};
 use quartermaster_replica::metrics;
@@ -412,24 +412,21 @@ pub(in crate::native) async fn borrow(call: &mut Call) -> Result {
 
 /// Ends a session or a queue entry, or warns that its seat stays borrowed.
 async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Result {
-    // Look up the session first, because the state after the write no longer contains it.
+    // The state after the write no longer contains the session. The view may be stale, so it only serves the metric.
     let held = call.view().state.seats.sessions.get(&id).cloned();
     let reply = call.submit(Command::Seat(command), body).await?;
     if cover::stays_borrowed_until(&reply.view.state, id).is_some() {
         return Ok(borrow_proof::warn_if_kept(done(), &reply.view.state, id));
     }
 
-    let Some(session) = held else { return Ok(done()) };
-    if !reply.repeated && !call.head.dry_run {
+    if let Some(session) = held.filter(|_| !reply.repeated && !call.head.dry_run) {
         let seconds = reply.at.0.saturating_sub(session.since.0) / 1_000;
         histogram!(metrics::SESSION_DURATION, "product" => session.seat_type.to_string())
             .record(metrics::value(seconds));
     }
 
-    if !session.borrowed {
-        return Ok(done());
-    }
-    let until = schema::Timestamp::from(session.ends);
+    let Some(until) = proofs::valid_until(&reply.view.state, id) else { return Ok(done()) };
+    let until = schema::Timestamp::from(until);
     Ok(done().with_warning(&format!(
         "the proof of this borrowed seat stays valid until {until}, and counts against the borrow limit until then"
     )))

@@ -30,7 +30,6 @@ use quartermaster_core::projection::source::sharing::{LicenseCopy, copies};
 use quartermaster_core::projection::source::{current, expiries, meter_named, state_of};
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::Consistency;
 
 use super::accounting::period;
 use super::list::{self, Rows};
@@ -69,7 +68,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         _ => return Err(bad_body("a reading must contain either `licenses` and `meters`, or `problem`")),
     };
 
-    if let Some(refusal) = refuse_other_source(call).await? {
+    if let Some(refusal) = refuse_other_source(call) {
         return Ok(refusal);
     }
 
@@ -105,20 +104,10 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 
 /// Returns an error response if the account may only report on another source, and `None` if it may proceed. This is
 /// checked before submitting, because a misconfigured agent would otherwise add a refusal to the journal every minute.
-async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
-    let user = call.caller().actor.user.clone();
+fn refuse_other_source(call: &Call) -> Option<Response> {
     let requested = Name::from(call.path_param(0));
-    // Returns the name that the account is restricted to, unless that is the requested source.
-    let other_scope = |state: &State| {
-        own_source(state, &user).filter(|scope| **scope != requested).map(|scope| pattern::written(scope))
-    };
-    if other_scope(&call.view().state).is_none() {
-        return Ok(None);
-    }
-
-    // The account may just have been corrected on another node.
-    let latest = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
-    let Some(scope) = other_scope(&latest.state) else { return Ok(None) };
+    let own = own_source(&call.view().state, &call.caller().actor.user);
+    let scope = pattern::written(own.filter(|scope| **scope != requested)?);
 
     // Agents of earlier releases expect the error code that the cluster would return if the reading were submitted.
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
@@ -133,8 +122,8 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
         hint: "restrict the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
         done: schema::Done::No,
     };
-    call.cx.rejected_writes.forbidden(&call.head, &user, &error.message);
-    Ok(Some(Response::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error })))
+    call.cx.rejected_writes.forbidden(&call.head, &call.caller().actor.user, &error.message);
+    Some(Response::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error }))
 }
 
 pub(in crate::native) async fn forget(call: &mut Call) -> Result {
