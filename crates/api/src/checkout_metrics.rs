@@ -41,7 +41,7 @@ pub(crate) async fn count_failure(cx: &Context, head: &Head, requested: Option<&
 
 fn count(head: &Head, seat_type: &str, result: &'static str, reason: &'static str) {
     if !head.dry_run {
-        counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type.to_owned(), "result" => result, "reason" => reason)
+        counter!(metrics::SEAT_CHECKOUTS, "product" => metrics::label(seat_type), "result" => result, "reason" => reason)
             .increment(1);
     }
 }

@@ -512,6 +512,13 @@ pub fn value(number: u64) -> f64 {
     number as f64
 }
 
+/// Converts a name to a label's value. The recorder takes a backslash for the start of an escape sequence, so it would
+/// give `a\b` and `a\\b` the same series.
+#[must_use]
+pub fn label(name: &str) -> String {
+    name.replace('\\', "\\\\")
+}
+
 /// The metrics recorded by this process.
 #[derive(Clone)]
 pub struct Recorder {

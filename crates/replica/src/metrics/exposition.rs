@@ -64,6 +64,17 @@ mod tests {
     use crate::metrics::STACK_USED;
 
     #[test]
+    fn the_recorder_spells_a_label_in_the_same_way() {
+        for name in [r"a\b", r"a\\b", r"a\", r#"a\""#] {
+            let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+            ::metrics::with_local_recorder(&recorder, || {
+                ::metrics::counter!("seats", "product" => crate::metrics::label(name)).increment(1);
+            });
+            assert!(recorder.handle().render().contains(&format!("{{product=\"{}\"}} 1", escaped(name))), "{name}");
+        }
+    }
+
+    #[test]
     fn a_label_cannot_break_out_of_its_quotes() {
         let mut text = Exposition::default();
         text.gauge(STACK_USED, [(vec!["a\"} 1\nb\\"], 7.0)]);

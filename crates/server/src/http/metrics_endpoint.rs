@@ -395,7 +395,7 @@ fn seats(text: &mut Exposition, state: &State, seat_counters: &SeatCounters) {
 
     for view in &views {
         for (result, reason) in CHECKOUTS {
-            let seat_type = view.seat_type.name.to_string();
+            let seat_type = metrics::label(&view.seat_type.name);
             counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type, "result" => result, "reason" => reason)
                 .increment(0);
         }

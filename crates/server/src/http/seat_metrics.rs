@@ -69,5 +69,5 @@ impl SeatCounters {
 }
 
 fn increment((metric, label, value, _): Series, seat_type: &Name, count: u64) {
-    counter!(metric, "product" => seat_type.to_string(), label => value).increment(count);
+    counter!(metric, "product" => metrics::label(seat_type), label => value).increment(count);
 }

@@ -421,7 +421,7 @@ async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Res
 
     if let Some(session) = held.filter(|_| !reply.repeated && !call.head.dry_run) {
         let seconds = reply.at.0.saturating_sub(session.since.0) / 1_000;
-        histogram!(metrics::SESSION_DURATION, "product" => session.seat_type.to_string())
+        histogram!(metrics::SESSION_DURATION, "product" => metrics::label(&session.seat_type))
             .record(metrics::value(seconds));
     }
 
