@@ -19,6 +19,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::slave::host_name;
 use quartermaster_system::zone::Zone;
 
+use crate::native::as_of;
 use crate::native::handlers::accounting::period::day_of;
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::schema::{self, Date, HostMatch, NoticeReceipt, NoticeReport, SlaveIdentity, Timestamp};
@@ -130,7 +131,7 @@ pub(in crate::native) fn identity(call: &Call) -> Result {
     }
 
     // An age that is too small would make the agent leave out logs that were never reported.
-    let now = call.cx.replica.latest_now().max(state.now);
+    let now = if as_of::is_requested(&call.head) { state.now } else { call.cx.replica.latest_now().max(state.now) };
     let slave = if may_report_for(state, user, &id) { state.slaves.get(&id) } else { None };
     let age_ms = |at: Moment| now.0.saturating_sub(at.0);
     let idle_ms = slave.map(|slave| age_ms(slave.last_report));
