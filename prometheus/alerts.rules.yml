@@ -400,9 +400,8 @@ groups:
             If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
             The slaves that an agent reports for teams, `TEAM@HOST`, do not fall silent; see [AgentSilent](#agentsilent).
 
-            If a slave is gone for good, remove it; its past usage stays in the totals. Send the period's bills first, because
-            statements then no longer say that its data may be missing. A slave that has reported usage today cannot be removed
-            until the license day has ended.
+            If a slave is gone for good, remove it; its past usage stays in the totals. A slave that has reported usage today
+            cannot be removed until the license day has ended.
 
                 quartermaster slave forget SLAVE
                 quartermaster slave forget --silent-for DURATION

@@ -218,7 +218,7 @@ impl Reader {
 
         let Some(mut day) = history.days.pop() else { return Ok(Vec::new()) };
         let rest = day.rows.iter().fold(day.bytes, |rest, row| rest.saturating_sub(row.used_bytes));
-        if rest > 0 {
+        if rest > 0 || (day.rows.is_empty() && day.billed_bytes.is_some()) {
             day.rows.push(UsageRow {
                 name: "(rest)".into(),
                 used_bytes: rest,
@@ -235,6 +235,7 @@ impl Reader {
             row[name!(UsageDay.closed)] = day.closed.into();
             row[name!(UsageDay.state)] = json!(day.state);
             row["unknown_days"] = json!(self.unknown_days);
+            row["day_billed_bytes"] = json!(day.billed_bytes.unwrap_or(day.bytes));
             row[name!(UsageHistory.unadjusted_days)] = json!(self.unadjusted_days);
         }
         Ok(rows)

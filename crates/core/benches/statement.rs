@@ -14,6 +14,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::projection::accounting::demand;
 use quartermaster_core::projection::accounting::statement::{self, Period, split};
+use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::world::{DAY_MS, START, World, stamp};
 
 const DAYS: u64 = 365;
@@ -74,12 +75,14 @@ fn main() {
     assert_eq!(period.volume_days(&state).count() as u64, DAYS);
 
     let costs = timed("statement with shares and costs", || {
-        let bytes: Vec<u64> = statement::pools(&state, period, true).iter().map(|pool| pool.bytes).collect();
+        let bytes: Vec<u64> = statement::pools(&state, period).iter().map(|pool| pool.bytes).collect();
         black_box(split(1_000_000, &bytes));
         split(123_456_789, &bytes)
     });
     assert_eq!((costs.len(), costs.iter().sum::<u64>()), (MAX_POOLS, 123_456_789));
-    timed("daily volume for the renewal view", || demand::PastDemand::new(&state, period).stacks);
+    timed("daily volume for the renewal view", || {
+        demand::PastDemand::new(&state, &UsageHistory::default(), period).stacks
+    });
     let bytes: usize = timed("checkpoint", || encode_chunks(&state).map(|chunk| chunk.len()).sum());
     println!("checkpoint size: {} MB", bytes >> 20);
 }

@@ -19,14 +19,15 @@ pub const KEYS: &[&str] = pointers!([Key: id label algorithm trusted_since distr
 pub const POOLS: &[&str] = pointers!([Pool:
     name stack active used_bytes quota_bytes effective_quota_bytes warning_count warning_days in_violation slave_count
     violating_slaves fixed created description slaves state owner literal_slaves gate adjusted_bytes
+    counted_bytes
 ]);
 pub const SLAVES: &[&str] = pointers!([Slave:
     slave label state pool pools used_bytes used_bytes_by_pool disallowed_bytes warning_count warning_days in_violation
-    silent first_report last_report features levels
+    silent first_report last_report features levels adjusted_bytes
 ]);
 pub const USAGE: &[&str] = pointers!(
     [UsageDay: day] [UsageRow: name used_bytes quota_bytes over label] [UsageDay: state]
-    [UsageRow: reported_bytes; "unknown_days"] [UsageHistory: unadjusted_days] [UsageDay: closed]
+    [UsageRow: reported_bytes; "unknown_days"] [UsageHistory: unadjusted_days] [UsageDay: closed; "day_billed_bytes"]
 );
 pub const MESSAGES: &[&str] = pointers!([Message: id severity category created text stack pool slave license]);
 

@@ -1,9 +1,11 @@
 //! Corrections of a slave's day: permissions, refusals, and the views that the model does not cover.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::HeaderMap;
 use quartermaster_api::{Context, Limits};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use quartermaster_replica::Replica;
 use quartermaster_system::identity::CurrentSigner;
 use serde_json::{Value, json};
@@ -54,7 +56,10 @@ async fn refused(estate: &Estate, status: u16, slave: &str, fields: Value) -> St
 
 /// `s1` has reported 8,000 bytes instead of 8 to the pool `web`, whose quota is 100. The stack's quota is 1,000.
 async fn with_typo() -> Estate {
-    let estate = Estate::new();
+    add_typo(Estate::new()).await
+}
+
+async fn add_typo(estate: Estate) -> Estate {
     estate.pool("web", 100, "s*").await;
     estate.pool("shop", 50, "t*").await;
     estate.report_rows("s1", json!([{"bytes": 8_000, "index": "main"}])).await;
@@ -66,14 +71,20 @@ async fn kinds(estate: &Estate) -> Vec<String> {
     lines(&estate.get("attention").await["items"], &["kind"])
 }
 
-async fn true_up_notes(estate: &Estate) -> Vec<String> {
-    let in_memory = estate.cluster.in_memory.clone();
+/// Returns the files of a true-up report.
+pub(super) async fn true_up(cluster: &Cluster, query: &str) -> BTreeMap<String, String> {
+    let in_memory = cluster.in_memory.clone();
     let mut context = Context::new(Replica::InMemory(in_memory.clone()), Limits::default());
     context.signer = Some(CurrentSigner::new(Arc::new(Keys::of("0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10", 2100).signer)));
     let cluster = Cluster { in_memory, context: Arc::new(context) };
 
-    let (_, report) = cluster.ask_as("admin", "GET", &format!("/api/v1/reports/true-up?{FIRST_DAY}"), "").await;
-    let text = &files(report.as_bytes())["signature.txt"];
+    let (status, report) = cluster.ask_as("admin", "GET", &format!("/api/v1/reports/true-up?{query}"), "").await;
+    assert_eq!(status, 200, "{report}");
+    files(report.as_bytes())
+}
+
+async fn true_up_notes(estate: &Estate) -> Vec<String> {
+    let text = &true_up(&estate.cluster, FIRST_DAY).await["signature.txt"];
     text.lines().filter(|line| line.contains("pool web")).map(str::to_owned).collect()
 }
 
@@ -90,14 +101,18 @@ async fn five_wrong_nights_end_with_their_violation() {
     assert!(kinds(&estate).await.contains(&"pool_over_quota".to_owned()));
     assert!(estate.cluster.scrape().await.contains("quartermaster_overage_bytes{"));
 
-    // The day without usage stays empty.
-    let week = json!({"to": "2026-11-27", "set_bytes": 8});
+    // The day without usage differs from the others.
+    let message = refused(&estate, 400, "s1", json!({"to": "2026-11-27", "set_bytes": 8})).await;
+    assert!(message.contains("--slave s1 --day 2026-11-27 --set"), "{message}");
+    accepted(&estate, "s1", json!({"from": "2026-11-25", "to": "2026-11-27", "set_bytes": 8})).await;
+
+    let week = json!({"to": "2026-11-23", "set_bytes": 8});
     let (_, preview) =
         send(&estate.cluster, "admin", "/api/v1/dry-run/usage/adjustments/slaves", &request("s1", week.clone())).await;
-    assert_eq!(estate.get("pools/web").await["warning_count"], 5);
+    assert_eq!(estate.get("pools/web").await["warning_count"], 2);
     let result = accepted(&estate, "s1", week).await;
     assert_eq!(result, preview);
-    assert_eq!(lines(&result["days"], &["warning"]), ["withdrawn"; 5]);
+    assert_eq!(lines(&result["days"], &["warning"]), ["withdrawn"; 2]);
     assert_eq!(lines(&result["days"], &ROW)[0], "2026-11-22 s1 web null 8000 8 withdrawn");
 
     assert_eq!(estate.get("slaves/s2").await["in_violation"], false);
@@ -114,7 +129,7 @@ async fn five_wrong_nights_end_with_their_violation() {
     for object in ["s1", "web"] {
         let records = estate.get(&format!("journal?object={object}&kind=correct_usage")).await;
         assert_eq!(lines(&records["records"][0]["events"], &["event", "set_bytes"]), ["usage_corrected 8"]);
-        assert_eq!(records["records"][0]["events"][0]["withdrawals"].as_array().expect("a list").len(), 10);
+        assert_eq!(records["records"][0]["events"][0]["withdrawals"].as_array().expect("a list").len(), 6);
     }
 
     accepted(&estate, "s1", json!({"to": "2026-11-27", "undo": true})).await;
@@ -319,7 +334,7 @@ async fn statements_name_the_slave_and_those_by_index_ignore_moves() {
     assert_eq!(by_index().await, "68 true");
 
     let rows = csv(&estate, &format!("statement?{FIRST_DAY}")).await;
-    assert!(rows.iter().any(|row| row.ends_with(r#""main",-7992,"<b>typo",,,,"s1""#)), "{rows:?}");
+    assert!(rows.iter().any(|row| row.ends_with(r#""main",-7992,"<b>typo",,,,"s1","#)), "{rows:?}");
     let own = estate.ask_as("ann", 200, &format!("GET statement?{FIRST_DAY}"), json!({})).await;
     assert_eq!(lines(&own["adjustments"], &["pool", "slave", "bytes", "moved"]), ["shop s2 60 true"]);
     for (slave, expected) in [("s1", Value::Null), ("s2", own["adjustments"].clone())] {
@@ -377,13 +392,91 @@ async fn a_withdrawal_outlasts_the_retention_and_every_report_lists_it() {
 }
 
 #[tokio::test]
-async fn a_correction_settles_no_notice() {
+async fn a_figure_is_not_set_again_after_further_reports() {
+    for rules in [OLDEST_SERVED_RULES, NEWEST_RULES] {
+        let estate = add_typo(Estate::under(rules)).await;
+        let billed = async || estate.get("slaves/s1").await["adjusted_bytes"].clone();
+        for bytes in [3, 2, 2] {
+            accepted(&estate, "s1", json!({"set_bytes": bytes})).await;
+        }
+
+        estate.report("s1", 12).await;
+        let message = refused(&estate, 400, "s1", json!({"set_bytes": 2})).await;
+        assert!(message.contains("12 B more") && message.contains("--slave s1 --day 2026-11-22 --undo"), "{message}");
+        assert_eq!(billed().await, 14);
+
+        accepted(&estate, "s1", json!({"undo": true})).await;
+        accepted(&estate, "s1", json!({"set_bytes": 2})).await;
+        assert_eq!(billed().await, 2);
+    }
+}
+
+#[tokio::test]
+async fn neither_a_move_nor_an_unchanged_figure_hides_further_reports() {
     let estate = with_typo().await;
-    let at = "2026-11-22T09:00:00Z";
-    let notice = json!({"slave": "s1", "kind": "gap", "subject": "a.log", "from": at, "to": at});
-    estate.ask(200, "POST notices", json!({"notices": [notice]})).await;
+    accepted(&estate, "s2", json!({"set_bytes": 60})).await;
+    estate.report("s2", 12).await;
+    accepted(&estate, "s2", json!({"move_to": "shop"})).await;
+    assert!(refused(&estate, 400, "s2", json!({"set_bytes": 60})).await.contains("12 B more"));
+
+    let undone = accepted(&estate, "s2", json!({"undo": true, "pool": "shop"})).await;
+    assert_eq!(lines(&undone["days"], &ROW), ["2026-11-22 s2 web null 72 72 stands"]);
+}
+
+#[tokio::test]
+async fn reports_in_any_pool_replace_an_estimate_unless_older_rules_have_stored_it() {
+    for (rules, expected) in [(NEWEST_RULES, [json!(30), json!(10)]), (OLDEST_SERVED_RULES, [json!(50), json!(10)])] {
+        let estate = add_typo(Estate::under(rules)).await;
+        estate.at(DAY);
+        let today = "2026-11-23";
+        accepted(&estate, "s1", json!({"from": today, "to": today, "set_bytes": 40, "move_to": "shop"})).await;
+        estate.cluster.upgrade();
+
+        estate.report("s1", 10).await;
+        estate.ask(200, &format!("POST pools/{REST}/slaves"), json!({"slaves": ["s1"]})).await;
+        estate.report("s1", 10).await;
+        let pools = estate.get(&format!("statement?from={today}")).await["pools"].clone();
+        let billed = |names: &[&str]| {
+            let rows =
+                pools.as_array().expect("a list").iter().filter(|row| names.iter().any(|name| row["name"] == *name));
+            json!(rows.filter_map(|row| row["used_bytes"].as_u64()).sum::<u64>())
+        };
+        assert_eq!([billed(&["shop", "web"]), billed(&[REST])], expected, "{rules}");
+    }
+}
+
+#[tokio::test]
+async fn late_usage_blocks_no_correction_and_its_removal_withdraws_no_warning() {
+    for (rules, status) in [(NEWEST_RULES, 200), (OLDEST_SERVED_RULES, 400)] {
+        let estate = add_typo(Estate::under(rules)).await;
+        estate.run_until(5 * DAY);
+        let report = json!({"slave": "s2", "sequence": 9, "time": "2026-11-22T12:00:00Z", "rows": [{"bytes": 9_000}]});
+        estate.ask(200, "POST usage/late", json!({"reports": [{"report": report}]})).await;
+        estate.cluster.upgrade();
+
+        let (found, result) = correct(&estate.cluster, "admin", &request("s2", json!({"set_bytes": 60}))).await;
+        assert_eq!(found, status, "{result}");
+        if status == 200 {
+            assert_eq!(lines(&result["days"], &ROW), ["2026-11-22 s2 web null 9060 60 stands"]);
+            let history = estate.get(&format!("usage/days?{FIRST_DAY}&by=slave")).await;
+            assert_eq!(lines(&history["days"][0]["rows"], &["name", "used_bytes"]), ["s1 8000", "s2 60"]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_report_names_the_author_of_a_withdrawal_only_if_it_is_about_that_user() {
+    let estate = with_typo().await;
+    estate.at(DAY);
     accepted(&estate, "s1", json!({"set_bytes": 8})).await;
-    assert_eq!(lines(&estate.get(&format!("statement?{FIRST_DAY}")).await["missing_data"], &["reason"]), ["gap"]);
+    for (scope, author) in
+        [("anonymous=true", "an administrator"), ("person=ann", "an administrator"), ("person=admin", "admin")]
+    {
+        let files = true_up(&estate.cluster, &format!("{FIRST_DAY}&{scope}")).await;
+        for file in ["signature.txt", "report.html"] {
+            assert!(files[file].contains(&format!("a correction that {author} made")), "{scope}: {}", files[file]);
+        }
+    }
 }
 
 #[tokio::test]

@@ -41,7 +41,7 @@ impl Estate {
         Estate::of(Cluster::new())
     }
 
-    fn of(cluster: Cluster) -> Estate {
+    pub(super) fn of(cluster: Cluster) -> Estate {
         Estate { cluster, sequence: Cell::new(0) }
     }
 

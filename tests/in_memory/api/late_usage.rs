@@ -120,7 +120,7 @@ async fn an_expired_team_is_billed_for_unsent_reports_and_a_doubtful_one_is_note
     let bill = statement(&estate).await;
     assert_eq!(bill["used_bytes"], 60);
     assert_eq!(bill["volume_coverage"]["final"], false);
-    assert_eq!(bill["notes"], json!(["Volume may be missing for 2026-11-22, because late usage was refused."]));
+    assert_eq!(bill["notes"][0], "Volume may be missing for 2026-11-22, because late usage was refused.");
     assert_eq!(lines(&bill["excluded_adjustments"], &["pool", "bytes"]), ["web 10"]);
     assert!(csv(&estate, &format!("statement?{FIRST_DAY}")).await[4].contains("\"refused_usage\""));
     assert_eq!(verdict(&estate).await, "unknown");

@@ -95,16 +95,17 @@ async fn missed_days_are_listed_until_each_is_reported() {
 }
 
 #[tokio::test]
-async fn a_missed_day_is_settled_by_a_later_adjustment_of_its_pool() {
+async fn a_missed_day_is_settled_by_an_adjustment_of_its_pool() {
     let estate = site(RULES_17, 0..7).await;
     estate.run_until(12 * DAY);
+    // The slave is silent at this point. Its next report shows that it has missed the day.
     assert_eq!(adjust(&estate, "admin", json!({"day": "2026-11-29", "pool": "db", "bytes": 1})).await, 204);
     send(&estate, 11, 5).await;
 
     for (day, pool) in [("2026-11-30", "db"), ("2026-12-01", "web")] {
         assert_eq!(adjust(&estate, "admin", json!({"day": day, "pool": pool, "bytes": 0})).await, 204);
     }
-    assert_eq!(listed(&estate).await, ["db-1 db missed 2026-11-29 2026-11-29", "db-1 db missed 2026-12-01 2026-12-02"]);
+    assert_eq!(listed(&estate).await, ["db-1 db missed 2026-12-01 2026-12-02"]);
 
     let state = estate.cluster.in_memory.view().state;
     let mut loader = Loader::default();

@@ -72,7 +72,8 @@ async fn every_view_names_an_unreadable_path_until_it_is_withdrawn() {
         verdict(&estate).await,
         "unknown The busiest day needed 20 B. Data of slave web-1 is missing, so demand may have been higher."
     );
-    assert_eq!(estate.get(&format!("statement?{PERIOD}")).await["volume_coverage"], healthy["volume_coverage"]);
+    assert_eq!(healthy["volume_coverage"]["final"], true);
+    assert_eq!(estate.get(&format!("statement?{PERIOD}")).await["volume_coverage"]["final"], false);
 
     for (view, row) in [("statement", "\"web\""), ("renewals", "\"stack\"")] {
         let mut rows = csv(&estate, &format!("{view}?{PERIOD}")).await;
@@ -112,7 +113,7 @@ async fn a_settled_day_stays_settled_and_a_gap_cannot_be_withdrawn() {
 }
 
 #[tokio::test]
-async fn a_silent_slave_is_listed_until_it_returns_or_is_forgotten() {
+async fn a_silent_slave_is_listed_until_it_returns_and_closed_when_it_is_forgotten() {
     let estate = Estate::new();
     estate.pool("web", 100, "web-*").await;
     estate.report("web-1", 10).await;
@@ -133,7 +134,8 @@ async fn a_silent_slave_is_listed_until_it_returns_or_is_forgotten() {
 
     estate.report("web-1", 0).await;
     estate.ask(204, "DELETE slaves/web-2", json!({})).await;
-    assert!(listed(&estate).await.is_empty() && attention(&estate).await.is_empty());
+    assert_eq!(listed(&estate).await, ["web-2 web forgotten 2026-11-22 2026-11-25"]);
+    assert!(attention(&estate).await.is_empty());
 }
 
 #[tokio::test]

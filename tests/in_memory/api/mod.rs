@@ -50,6 +50,7 @@ mod seat_bindings;
 mod seat_evidence;
 mod seat_warnings;
 mod secrets;
+mod settlement;
 mod shared_queue;
 mod signed;
 mod source_features;

@@ -14,21 +14,29 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use quartermaster_api::DialectId;
 use quartermaster_api::response::Response;
+use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::FORMATS;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_replica::View;
+use quartermaster_replica::{Page, View};
 use quartermaster_testkit::recording::{Exchange, OldRules, Playback, check_directory};
+use quartermaster_testkit::world::system;
+use serde_json::json;
 
+use super::corrections::{correct, true_up};
+use super::estate::{DAY, Estate};
 use super::fixture::{BEGIN, Cluster, PASSWORD, basic, stamp};
 
 const ISSUER: &str = include_str!("transcripts/issuer.pem");
@@ -79,6 +87,42 @@ async fn a_lagging_follower_gives_the_leaders_result_for_every_kind_of_write() {
         }
     }
     assert!(untested.is_empty(), "no transcript has {untested:?}");
+}
+
+/// The test above shows that the transcripts have every kind of write.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_anonymous_report_names_no_user_whatever_the_journal_contains() {
+    for dialect in dialects() {
+        for file in entries(&dialect).filter(|file| file.extension().is_some_and(|it| it == "http")) {
+            let cluster = cluster_for(&dialect, NEWEST_RULES);
+            let same = Cluster { in_memory: cluster.in_memory.clone(), context: cluster.context.clone() };
+            play(same, &std::fs::read_to_string(&file).expect("reads"), false).await;
+
+            // A violation that is withdrawn adds the one note that a person's command causes.
+            let estate = Estate::of(cluster);
+            let today = estate.get("cluster").await["day"].as_str().expect("a day").to_owned();
+            estate.report("loud", 1 << 45).await;
+            let request = json!({"slaves": ["loud"], "from": today, "to": today, "set_bytes": 1});
+            assert_eq!(correct(&estate.cluster, "admin", &request).await.0, 200, "{}", file.display());
+            estate.at(estate.cluster.in_memory.view().state.now.0 - BEGIN + DAY);
+
+            let journal = estate.cluster.in_memory.journal(Page { after: 0, limit: usize::MAX });
+            let actors = journal.iter().map(|stored| Record::decode(&stored.bytes).expect("a record").actor.user);
+            let mut users: BTreeSet<Name> =
+                actors.chain(estate.cluster.in_memory.view().state.accounts.users.keys().cloned()).collect();
+            users.remove(&system().user);
+
+            for (name, text) in true_up(&estate.cluster, &format!("from=2026-11-22&to={today}&anonymous=true")).await {
+                let records =
+                    text.lines().filter(|line| line.starts_with("record ")).filter_map(|line| line.rsplit(' ').next());
+                let records = records.filter_map(|record| STANDARD.decode(record).ok()).collect::<Vec<_>>().concat();
+                let text = if name == "journal.txt" { String::from_utf8_lossy(&records).into_owned() } else { text };
+
+                let mut words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_@".contains(letter));
+                assert_eq!(words.find(|word| users.contains(*word)), None, "{name} after {}", file.display());
+            }
+        }
+    }
 }
 
 /// Returns true if a request line has a route's method, and a path that fits its template.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::history::{Dice, SLAVES, change_pools, report_late};
 use super::pair::Pair;
-use super::reference::{Correction, DAY, HOUR, License, Model, SEATS};
+use super::reference::{Correction, DAY, Figure, HOUR, License, Model, SEATS};
 use super::true_up::STACKS;
 use super::views::lines;
 use crate::api::corrections::correct;
@@ -35,6 +35,9 @@ enum Case {
     DeletedPool,
     ForgottenSlave,
     LateUsage,
+    Estimate,
+    ReplacedEstimate,
+    RefusedRepeat,
     Unknown,
 }
 
@@ -47,6 +50,10 @@ struct Run {
     /// The warnings that are withdrawn now, and those that have ever been.
     withdrawn: BTreeSet<Warning>,
     ever_withdrawn: BTreeSet<Warning>,
+    /// The latest request that has set a figure, by day and slave.
+    figures: BTreeMap<(usize, &'static str), Value>,
+    /// The bytes of each final day, since its last correction or late usage.
+    final_days: BTreeMap<usize, Value>,
     cases: BTreeSet<Case>,
 }
 
@@ -76,8 +83,8 @@ impl Run {
             pair.add(License { stack, amount, starts: BEGIN, expires: BEGIN + 900 * DAY, ..License::default() });
         }
         pair.put_pool(STACKS[0], "S1", 60);
-        let (withdrawn, ever_withdrawn, cases) = Default::default();
-        let mut run = Run { pair, dice: Dice(seed), withdrawn, ever_withdrawn, cases };
+        let (withdrawn, ever_withdrawn, figures, final_days, cases) = Default::default();
+        let mut run = Run { pair, dice: Dice(seed), withdrawn, ever_withdrawn, figures, final_days, cases };
 
         while run.pair.model.days.len() < DAYS {
             let now = run.pair.model.now;
@@ -102,6 +109,7 @@ impl Run {
         let undo = json!({"slaves": ["*"], "from": from, "to": to, "undo": true});
         assert_eq!(correct(&run.pair.cluster, "admin", &undo).await.0, 200);
         run.pair.model.days.iter_mut().for_each(|day| day.corrections.clear());
+        run.final_days.clear();
         run.compare().await;
         run.compare_report().await;
         run
@@ -116,8 +124,10 @@ impl Run {
                 self.note_withdrawals(None, Some(Case::ReturnedByReport));
             }
             54..62 => change_pools(pair, dice, &["S1", "S2", "S3*"]),
-            62..64 => self.send_late_usage(),
-            64..67 => self.forget(),
+            62..65 => self.send_late_usage(),
+            65..67 => self.forget(),
+            67..72 => self.estimate().await,
+            72..77 => self.repeat().await,
             _ => self.correct().await,
         }
     }
@@ -140,12 +150,14 @@ impl Run {
         }
 
         let time = Some(Moment(model.days[day].starts));
-        let report = Report { epoch: "late".into(), time, ..world::report(slave, model.now, 7) };
+        self.pair.reports += 1;
+        let report = Report { epoch: "late".into(), time, ..world::report(slave, self.pair.reports, 7) };
         let date = Day((BEGIN / DAY) as u32 + day as u32);
         let reports = vec![BacklogReport { report, day: date, unsent_at: Some(Moment(model.now)) }];
         let (current, today, now) = (model.pool_of(slave), model.today(), model.now);
         model.days[today].places.insert(slave, current);
-        *model.days[day].late_usage.entry(pool).or_default() += 7;
+        *model.days[day].late_usage.entry((slave, pool)).or_default() += 7;
+        self.final_days.remove(&day);
         self.pair.last_reports.insert(slave, now);
         assert!(self.pair.accepts("admin", Command::ReportLateUsage { reports, is_from_agent: false }));
     }
@@ -158,21 +170,65 @@ impl Run {
         }
     }
 
+    /// Returns the pools in which a slave has usage or a figure on a day.
+    fn pools_of(&self, day: usize, slave: &str) -> BTreeSet<Option<usize>> {
+        let day = &self.pair.model.days[day];
+        let reported = day.reports.iter().map(|(by, pool, _)| (*by, *pool));
+        let all = reported.chain(day.late_usage.keys().chain(day.corrections.keys()).copied());
+        all.filter(|(by, _)| *by == slave).map(|(_, pool)| pool).collect()
+    }
+
+    /// Sets a figure for a day without usage.
+    async fn estimate(&mut self) {
+        let (model, dice) = (&self.pair.model, &mut self.dice);
+        let (day, slave) = (model.today().saturating_sub(dice.pick(&[0, 0, 1, 2, 4])), dice.pick(&SLAVES));
+        let (bytes, pool) = (10 * dice.below(12), model.pool_of(slave));
+        let exists = model.days[model.today()].places.contains_key(slave);
+        let Some(index) = pool.filter(|_| exists && self.pools_of(day, slave).is_empty()) else { return };
+
+        let date = model.days[day].date.to_string();
+        let request =
+            json!({"slaves": [slave], "from": date, "to": date, "set_bytes": bytes, "pool": model.pools[index].name});
+        let (status, response) = correct(&self.pair.cluster, "admin", &request).await;
+        assert_eq!(status, 200, "{request}: {response}");
+        self.correct_model(day, (slave, pool), Some(bytes), None);
+        self.figures.insert((day, slave), request);
+        self.cases.insert(Case::Estimate);
+    }
+
+    /// Sends the latest figure of some day again, whatever has happened since.
+    async fn repeat(&mut self) {
+        let nth = self.dice.below(8) as usize;
+        let Some(request) = self.figures.values().nth_back(nth) else { return };
+        let path = format!("statement?from={}", self.pair.model.days[0].date);
+        let before = self.pair.get(&path).await;
+        let (status, _) = correct(&self.pair.cluster, "admin", request).await;
+        assert!(matches!(status, 200 | 400 | 404), "{request}");
+        assert_eq!(self.pair.get(&path).await["pools"], before["pools"], "a repeat changes no bill: {request}");
+    }
+
     /// Sets, moves or restores the usage of one slave on one day on which it has reported.
     async fn correct(&mut self) {
+        let day = self.pair.model.today().saturating_sub(self.dice.pick(&[0, 1, 1, 2, 4, 5, 9]));
+        let slave = self.dice.pick(&SLAVES);
+        let pools = self.pools_of(day, slave);
         let (model, dice) = (&self.pair.model, &mut self.dice);
-        let day = model.today().saturating_sub(dice.pick(&[0, 1, 1, 2, 4, 5, 9]));
-        let slave = dice.pick(&SLAVES);
-        let counted = model.days[day].reports.iter().filter(|(by, ..)| *by == slave);
-        let pools: BTreeSet<Option<usize>> = counted.map(|(_, pool, _)| *pool).collect();
         let receivers: Vec<usize> = model.existing().map(|(index, _)| index).collect();
         if pools.is_empty() || receivers.is_empty() {
             return;
         }
 
+        let figure_in = |pool: &Option<usize>| Some((*pool, model.days[day].corrections.get(&(slave, *pool))?.set?));
+        let figures: Vec<(Option<usize>, Figure)> = pools.iter().filter_map(figure_in).collect();
+        let has_estimate = figures.iter().any(|(_, figure)| figure.arrived == 0);
+        let has_new_reports = figures.iter().any(|(pool, figure)| {
+            model.days[day].arrived(|by, other| by == slave && (other == *pool || has_estimate)) > figure.arrived
+        });
+        self.cases.extend((has_estimate && has_new_reports).then_some(Case::ReplacedEstimate));
+
         let (set, to) = match dice.below(10) {
             0..5 => (Some(10 * dice.below(8)), None),
-            5..8 => (None, Some(dice.pick(&receivers))),
+            5..8 if !has_estimate => (None, Some(dice.pick(&receivers))),
             _ => (None, None),
         };
         let (date, is_undo) = (model.days[day].date.to_string(), set.is_none() && to.is_none());
@@ -182,13 +238,12 @@ impl Run {
         let (status, response) = correct(&self.pair.cluster, "admin", &request).await;
 
         // The product must refuse what it cannot know, and may refuse only for these reasons.
-        let late_usage = &model.days[day].late_usage;
-        let has_late_usage = pools.iter().any(|pool| late_usage.contains_key(pool));
         let is_ambiguous = set.is_some() && pools.len() > 1;
-        let may_be_unknown = !late_usage.is_empty() || (day < model.today() && pools.contains(&None));
-        if !is_undo && (has_late_usage || is_ambiguous || (status != 200 && may_be_unknown)) {
+        let is_overtaken = set.is_some() && has_new_reports;
+        let may_be_unknown = day < model.today() && pools.contains(&None);
+        if !is_undo && (is_ambiguous || is_overtaken || (status != 200 && may_be_unknown)) {
             assert_eq!(status, 400, "{request}: {response}");
-            self.cases.insert(if has_late_usage { Case::LateUsage } else { Case::Unknown });
+            self.cases.insert(if is_overtaken && !is_ambiguous { Case::RefusedRepeat } else { Case::Unknown });
             return;
         }
         assert_eq!(status, 200, "{request}: {response}");
@@ -204,27 +259,44 @@ impl Run {
         for pool in &pools {
             self.correct_model(day, (slave, *pool), set, to);
         }
+        if set.is_some() {
+            self.figures.insert((day, slave), request);
+        } else if is_undo {
+            self.figures.remove(&(day, slave));
+        }
         self.cases.extend((pools.len() > 1 && !is_undo).then_some(Case::TwoPools));
         self.note_withdrawals(Some(Case::WithdrawnByCommand), is_undo.then_some(Case::ReturnedByUndo));
     }
 
     fn correct_model(&mut self, day: usize, key: (&'static str, Option<usize>), set: Option<u64>, to: Option<usize>) {
+        self.final_days.remove(&day);
         let model = &mut self.pair.model;
-        let reported = model.days[day].used(|slave, pool| (slave, pool) == key);
+        let arrived = model.days[day].arrived(|slave, pool| (slave, pool) == key);
+        let late = model.days[day].late_usage.get(&key).copied().unwrap_or(0);
         let old = model.days[day].corrections.remove(&key).unwrap_or_default();
         if set.is_none() && to.is_none() {
             return;
         }
 
-        let change = set.map_or(old.change, |bytes| bytes as i64 - reported as i64);
+        let set = set.map(|bytes| Figure { bytes, arrived, late }).or(old.set);
+        let change = model.days[day].change(key.0, set);
         let to = to.or(old.moved.map(|(to, _)| to)).filter(|to| Some(*to) != key.1);
-        let moved = to.map(|to| (to, reported as i64 + change));
-        model.days[day].corrections.insert(key, Correction { change, moved });
+        let moved = to.map(|to| (to, arrived as i64 + change));
+        model.days[day].corrections.insert(key, Correction { set, moved });
 
         let is_forgotten = !model.days[model.today()].places.contains_key(key.0);
         self.cases.extend((change != 0 && moved.is_some()).then_some(Case::SetAndMoved));
         self.cases.extend(key.1.is_some_and(|pool| model.pools[pool].deleted).then_some(Case::DeletedPool));
         self.cases.extend(is_forgotten.then_some(Case::ForgottenSlave));
+        self.cases.extend((late > 0).then_some(Case::LateUsage));
+    }
+
+    /// Checks that only corrections and late usage have changed the days that were final.
+    async fn compare_final_days(&mut self) {
+        for day in 0..self.pair.model.today().saturating_sub(3) {
+            let bytes = self.total(day).await;
+            assert_eq!(*self.final_days.entry(day).or_insert_with(|| bytes.clone()), bytes, "day {day}");
+        }
     }
 
     async fn total(&self, day: usize) -> Value {
@@ -235,6 +307,7 @@ impl Run {
     /// Compares the common views, the statement of all days, and the slaves within each pool.
     async fn compare(&mut self) {
         self.pair.compare().await;
+        self.compare_final_days().await;
         let model = &self.pair.model;
         let mut pools: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         model.pools.iter().zip(0..).for_each(|(pool, index)| pools.entry(&pool.name).or_default().push(index));
@@ -242,11 +315,16 @@ impl Run {
         let (mut bills, mut slaves, mut found_slaves) = (Vec::new(), Vec::new(), Vec::new());
         let first = model.today().saturating_sub(9);
         for (name, indexes) in pools {
-            let fits = |pool: Option<usize>| pool.is_some_and(|pool| indexes.contains(&pool));
-            let used: u64 = model.days.iter().map(|day| day.billed(fits)).sum();
-            let over = (0..=model.today()).filter(|day| indexes.iter().any(|pool| model.is_over(*day, *pool))).count();
-            bills.extend((used > 0 || over > 0).then(|| format!("{name} {used} {over}")));
+            // The deleted pools of a name share a line, which an existing one does not pay.
+            for is_deleted in [false, true] {
+                let line = || indexes.iter().copied().filter(|pool| model.pools[*pool].deleted == is_deleted);
+                let used: u64 = model.days.iter().map(|day| day.billed(|pool| line().any(|it| pool == Some(it)))).sum();
+                let over =
+                    (0..=model.today()).filter(|day| line().any(|pool| model.deserves_warning(*day, pool))).count();
+                bills.extend((used > 0 || over > 0).then(|| format!("{name} {is_deleted} {used} {over}")));
+            }
 
+            let fits = |pool: Option<usize>| pool.is_some_and(|pool| indexes.contains(&pool));
             for (day, slave) in model.days[first..].iter().flat_map(|day| SLAVES.map(|slave| (day, slave))) {
                 let used = day.corrected(|by, pool| by == slave && fits(pool));
                 slaves.extend((used > 0).then(|| format!("{name} \"{}\" {slave} {used}", day.date)));
@@ -259,7 +337,7 @@ impl Run {
         }
 
         let statement = self.pair.get(&format!("statement?from={}", model.days[0].date)).await;
-        let mut found = lines(&statement["pools"], "name used_bytes days_over");
+        let mut found = lines(&statement["pools"], "name deleted used_bytes days_over");
         found.retain(|row| !row.ends_with(" 0 0") && !row.starts_with("null"));
         self.pair.check("statement", "pools", found, bills);
         self.pair.check("history", "slaves within pools", found_slaves, slaves);

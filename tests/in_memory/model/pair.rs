@@ -40,7 +40,7 @@ pub(super) struct Pair {
     /// The first difference of each view.
     pub differences: BTreeMap<&'static str, String>,
     ca: String,
-    reports: u64,
+    pub reports: u64,
     /// When each slave last gave a sign of life, according to the model.
     pub last_reports: BTreeMap<&'static str, u64>,
     /// The slave, the sequence number and the bytes of the latest counted report.

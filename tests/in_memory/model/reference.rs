@@ -101,8 +101,8 @@ pub(crate) struct Day {
     /// Slave, pool and bytes of each report.
     pub reports: Vec<(&'static str, Option<usize>, u64)>,
     pub late_bytes: u64,
-    /// The bytes that have arrived for each pool after the day was final.
-    pub late_usage: BTreeMap<Option<usize>, u64>,
+    /// The bytes that have arrived for each slave and pool after the day was final.
+    pub late_usage: BTreeMap<(&'static str, Option<usize>), u64>,
     /// By slave, and the pool that it was counted in.
     pub corrections: BTreeMap<(&'static str, Option<usize>), Correction>,
     /// The quotas of pools that can no longer change.
@@ -123,34 +123,62 @@ impl Day {
         self.reports.iter().filter(|(slave, pool, _)| fits(slave, *pool)).map(|(.., bytes)| bytes).sum()
     }
 
-    /// The usage with the figures that were set, but in the pools that it was counted in.
+    /// The reports and the late usage.
+    pub(crate) fn arrived(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
+        let late = self.late_usage.iter().filter(|((slave, pool), _)| fits(slave, *pool));
+        self.used(&fits) + late.map(|(_, bytes)| bytes).sum::<u64>()
+    }
+
+    /// The usage that is compared with a quota: with the figures that were set, but without estimates and late usage.
     pub(crate) fn amended(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
-        let changes = self.corrections.iter().filter(|((slave, pool), _)| fits(slave, *pool));
-        self.used(&fits).checked_add_signed(changes.map(|(_, it)| it.change).sum()).expect("not below zero")
+        let figures =
+            self.corrections.iter().filter(|((slave, pool), _)| fits(slave, *pool)).filter_map(|(_, it)| it.set);
+        let change = |Figure { bytes, arrived, late }| match arrived {
+            0 => 0,
+            _ if bytes >= arrived => (bytes - arrived) as i64,
+            _ => -((arrived - late).saturating_sub(bytes) as i64),
+        };
+        self.used(&fits).checked_add_signed(figures.map(change).sum()).expect("not below zero")
     }
 
-    /// Like [`Day::amended`], but in the pools that it was moved to.
+    /// What a figure adds to the bill. A day without usage is billed the greater of its figure and what arrives.
+    pub(crate) fn change(&self, slave: &str, figure: Option<Figure>) -> i64 {
+        match figure {
+            None => 0,
+            Some(Figure { bytes, arrived: 0, .. }) => bytes.saturating_sub(self.arrived(|by, _| by == slave)) as i64,
+            Some(Figure { bytes, arrived, .. }) => bytes as i64 - arrived as i64,
+        }
+    }
+
+    /// The billed usage, in the pools that it was moved to.
     pub(crate) fn corrected(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
-        let moves = self.corrections.iter().filter_map(|((slave, from), it)| {
-            let (to, bytes) = it.moved?;
-            Some(bytes * (i64::from(fits(slave, Some(to))) - i64::from(fits(slave, *from))))
+        let changes = self.corrections.iter().map(|((slave, from), it)| {
+            let own = i64::from(fits(slave, *from));
+            let moved = it.moved.map_or(0, |(to, bytes)| bytes * (i64::from(fits(slave, Some(to))) - own));
+            own * self.change(slave, it.set) + moved
         });
-        self.amended(&fits).checked_add_signed(moves.sum()).expect("not below zero")
+        self.arrived(&fits).checked_add_signed(changes.sum()).expect("not below zero")
     }
 
-    /// The corrected usage of some pools, and their late usage.
+    /// The billed usage of some pools.
     pub(crate) fn billed(&self, fits: impl Fn(Option<usize>) -> bool) -> u64 {
-        let late = self.late_usage.iter().filter(|(pool, _)| fits(**pool));
-        self.corrected(|_, pool| fits(pool)) + late.map(|(_, bytes)| bytes).sum::<u64>()
+        self.corrected(|_, pool| fits(pool))
     }
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Correction {
-    /// The difference between the figure that was set and what had been reported by then.
-    pub change: i64,
+    pub set: Option<Figure>,
     /// A pool, and the bytes that were moved to it.
     pub moved: Option<(usize, i64)>,
+}
+
+/// A figure that was set, with the bytes that had arrived by then, and the part of those that was late usage.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Figure {
+    pub bytes: u64,
+    pub arrived: u64,
+    pub late: u64,
 }
 
 /// A seat, or a place in the queue.

@@ -17,6 +17,7 @@ use quartermaster_core::projection::accounting::demand::PastDemand;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::of_loss;
 use quartermaster_core::projection::license::expiry::Coverage;
+use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::seeds;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, seats};
 use quartermaster_types::api::{Sufficiency, Verdict};
@@ -198,8 +199,11 @@ impl Run {
 
     fn verdicts(&self) -> [Verdict; 2] {
         let state = &self.world.ledger.state;
-        let past =
-            PastDemand::new(state, Period { from: state.calendar.today.back(DAYS), to: state.calendar.today.back(1) });
+        let past = PastDemand::new(
+            state,
+            &UsageHistory::default(),
+            Period { from: state.calendar.today.back(DAYS), to: state.calendar.today.back(1) },
+        );
         let coverage = Coverage::new(state);
         self.expiring.each_ref().map(|license| of_loss(&past, &coverage, license, coverage.losses(license)[0], None))
     }

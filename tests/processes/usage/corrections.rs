@@ -1,9 +1,10 @@
 //! `usage adjust --slave`.
 
+use quartermaster_testkit::exchange;
 use serde_json::json;
 
 use super::report_files::time;
-use crate::harness::Cluster;
+use crate::harness::{ADMIN, Cluster, PASSWORD};
 use crate::storage::backups::{continue_with, restore};
 
 #[test]
@@ -54,6 +55,57 @@ fn corrections_survive_a_failover_a_restart_and_a_restore() {
     cluster.run(&format!("{adjust} --slave web-* --undo")).succeeds().prints("stands");
     cluster.run(&format!("{adjust} --slave web-* --undo")).succeeds().prints("no correction to remove");
     assert_eq!(cluster.get(0, "/api/v1/slaves/web-1")["warning_count"], 1);
+}
+
+#[test]
+fn every_view_of_a_corrected_day_has_the_billed_figure() {
+    const GUID: &str = "7B1F0E1C-9E0A-4C39-8F11-1D2E3F405162";
+    let cluster = Cluster::licensed(1);
+    cluster.run(&format!("pool create web --quota 20MB --slave {GUID} --slave web-1")).succeeds();
+    cluster.run("pool create shop --quota 20MB --slave shop-*").succeeds();
+    for (slave, bytes) in [(GUID, "50MB"), ("web-1", "3MB")] {
+        cluster.run(&format!("usage report --slave {slave} --sequence 1 --bytes {bytes}")).succeeds();
+    }
+    cluster.run(&format!("slave edit {GUID} --label front")).succeeds();
+    let day = cluster.get(0, "/api/v1/cluster")["day"].as_str().expect("a day").to_owned();
+    cluster.run(&format!("usage adjust --day {day} --slave front --set 7MB --move-to shop --reason typo")).succeeds();
+
+    for (command, expected) in [
+        ("slave show front", "7 MB (reported 50 MB)"),
+        ("slave list", "7 MB (reported 50 MB)"),
+        ("pool list", "7 MB (reported 0 B)"),
+        ("pool show web", "3 MB (reported 53 MB)"),
+        ("pool show shop", "7 MB (reported 0 B)"),
+        ("usage history --by slave", "7 MB (reported 50 MB)"),
+        ("usage history --pool web --by sourcetype", "3 MB (reported 53 MB)"),
+        ("usage history --top --pool web", "3 MB (reported 53 MB) total"),
+        ("usage history -o csv", "\"shop\",7340032"),
+        ("statement --period recent", "7 MB (reported 0 B)"),
+        ("statement --period recent -o csv", "\"shop\",7340032"),
+    ] {
+        let output = cluster.run(command);
+        output.succeeds().prints(expected);
+        assert!(!output.stderr().contains("over the pool's quota"), "{command}");
+    }
+
+    let api = cluster.nodes[0].api;
+    let browser = "Sec-Fetch-Site: same-origin\r\nContent-Type: application/x-www-form-urlencoded\r\n";
+    let form = format!("_user={ADMIN}&_password={}", PASSWORD.replace(' ', "+"));
+    let signed_in = exchange(api, "POST", "/ui/", browser, form.as_bytes()).expect("a response");
+    let cookie = signed_in.header("set-cookie").and_then(|cookie| cookie.split(';').next()).expect("a cookie");
+    for (page, expected) in [
+        (format!("slave?name={GUID}"), &["<bdi>7 MB<", "Reported: 50 MB", "Used: 7 MB"][..]),
+        ("pool?name=web".to_owned(), &["3 MB of 20 MB", "Adjusted: 3 MB", "<bdi>front<", "within quota"]),
+        ("pool?name=shop".to_owned(), &["7 MB of 20 MB", "Adjusted: 7 MB", "<bdi>front<"]),
+        ("statement?period=recent".to_owned(), &["<bdi>7 MB<", "<bdi>3 MB<", "<bdi>front<"]),
+        ("export/statement.csv?period=recent".to_owned(), &["\"shop\",7340032"]),
+        ("export/usage.csv".to_owned(), &["\"shop\",7340032"]),
+        ("export/usage.csv?pool=shop&by=sourcetype".to_owned(), &[",7340032\n"]),
+    ] {
+        let response = exchange(api, "GET", &format!("/ui/{page}"), &format!("Cookie: {cookie}\r\n"), b"");
+        let text = response.expect("a response").text();
+        assert!(expected.iter().all(|part| text.contains(part)) && !text.contains("1 day over"), "{page}: {text}");
+    }
 }
 
 #[test]

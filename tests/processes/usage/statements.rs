@@ -52,10 +52,18 @@ fn usage_is_adjusted_and_every_history_takes_a_period() {
     cluster.run(&format!("{adjust} --subtract 100 --reason typo")).exits(2).prints("needs a unit");
     cluster.run(&format!("{adjust} --undo --reason typo")).succeeds().prints("no adjustment to remove");
     cluster.run(&format!("{adjust} --subtract 30B --reason first")).succeeds();
-    cluster
-        .run(&format!("{adjust} --subtract 100B --reason typo"))
-        .succeeds()
-        .prints("replaced the adjustment of -30 B");
+    cluster.run(&format!("{adjust} --subtract 30B --reason first")).succeeds();
+    cluster.run(&format!("{adjust} --subtract 100B --reason typo")).exits(1).prints("--pool web --undo");
+    cluster.run(&format!("{adjust} --undo --reason typo")).succeeds().prints("removed the adjustment of -30 B");
+    cluster.run(&format!("{adjust} --subtract 100B --reason typo")).succeeds();
+
+    let now = cluster.get(0, "/api/v1/cluster")["time"].clone();
+    let gap = json!({"slave": "A", "kind": "gap", "subject": "a.log", "from": now, "to": now});
+    cluster.write("POST", "/api/v1/notices", &json!({"notices": [gap]}));
+    let settle = format!("{adjust} --add 0B --reason TEXT");
+    cluster.run("statement --period recent").succeeds().prints(&settle);
+    cluster.run(&settle).succeeds().prints("settled the missing data of slave A");
+    cluster.run(&format!("usage adjust --from {today} --to {today} --pool web --add 0B --reason again")).succeeds();
     cluster.run(&format!("{adjust} --undo --reason typo --dry-run")).succeeds();
     cluster.restart(0);
 

@@ -1,12 +1,16 @@
 //! `usage adjust`: parses the options of both forms, and adjusts a pool's day. `correction` has the form for slaves.
 //!
-//! An adjustment changes a pool's usage in statements. A statement also lists what its figures lack: late usage that
-//! was refused, and data that an agent could not count. An adjustment settles both for its day and pool.
+//! An adjustment changes a pool's usage in statements. A statement also lists what may be wrong with its figures, and
+//! the command says which of those entries it has settled.
+
+use std::collections::BTreeSet;
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Date, MissingReason, NewAdjustment, NewCorrection, Statement, UsageAdjustment};
+use quartermaster_client::types::{Date, NewAdjustment, NewCorrection, QuotaState, Statement, UsageAdjustment};
 use quartermaster_client::{Client, ClientError, Period, StatementScope};
+use quartermaster_presentation::fields::name;
 use quartermaster_types::quantity::{self, human};
+use serde_json::{Value, json};
 
 use super::correction;
 use super::period::parse_date;
@@ -22,12 +26,13 @@ Examples:
   quartermaster usage adjust --slave db-1 --day 2026-11-22 --undo --reason 'it was right'
   quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
   quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
+  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --pool web --add 0B --reason 'lost'
 
 --reason is required, and --dry-run shows the result first. The corrections of different slaves add up.
 Only --set can withdraw a warning, and it also requires the `manage_trust` permission.
 
-Without --slave, an adjustment replaces the previous one for the same day, pool and index.
-It also settles the late usage that was refused for that day and pool.";
+A pool has one adjustment for each day and index; to change it, first remove it with --undo.
+--add 0B changes no amount, and settles the pool's missing data and overlaps.";
 
 #[derive(Debug, Args)]
 #[command(
@@ -39,8 +44,8 @@ pub(crate) struct Adjust {
     /// License day, such as 2026-11-22
     #[arg(long, value_name = "DATE", value_parser = parse_date, required_unless_present = "from", conflicts_with_all = ["from", "to"])]
     day: Option<Date>,
-    /// First license day of a range, for --slave
-    #[arg(long, value_name = "DATE", value_parser = parse_date, requires = "slave", requires = "to")]
+    /// First license day of a range, for --slave or --add 0B
+    #[arg(long, value_name = "DATE", value_parser = parse_date, requires = "to")]
     from: Option<Date>,
     /// Last license day of that range
     #[arg(long, value_name = "DATE", value_parser = parse_date, requires = "from")]
@@ -57,7 +62,7 @@ pub(crate) struct Adjust {
     /// Also correct this index in statements by index
     #[arg(long)]
     index: Option<String>,
-    /// Right figure for the slave's whole day, from all of its scripts and agents; a range skips days without usage
+    /// Right figure for the slave's whole day, from all of its scripts and agents; for a day without usage, an estimate
     #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size, requires = "slave", conflicts_with_all = ["add", "subtract"])]
     set: Option<i64>,
     /// Pool to bill the slave's usage to; `slave move` does that for future usage
@@ -66,7 +71,7 @@ pub(crate) struct Adjust {
     /// Amount to subtract from the pool's reported usage, such as 30GB
     #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size, conflicts_with = "add")]
     subtract: Option<i64>,
-    /// Amount to add to the pool's reported usage
+    /// Amount to add to the pool's reported usage, or 0B to accept it as it is
     #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size)]
     add: Option<i64>,
     /// Remove the pool's adjustment, or the corrections of the slaves
@@ -97,59 +102,76 @@ impl Adjust {
         }
 
         // clap waives `requires` for an option that conflicts with one that is present, such as `--slave` with `--add`.
-        if self.day.is_none() || self.set.is_some() || self.move_to.is_some() {
-            return Err(Failure::usage("--from, --set and --move-to require --slave"));
+        if self.set.is_some() || self.move_to.is_some() {
+            return Err(Failure::usage("--set and --move-to require --slave"));
         }
-        self.adjust_pool(context, from).await
-    }
 
-    async fn adjust_pool(self, context: &Context, day: Date) -> Result<(), Failure> {
-        // At most one of the two is given. With `--undo` neither is, and an adjustment of 0 removes the previous one.
+        // At most one of the two is given. With `--undo` neither is, and 0 bytes remove the previous adjustment.
         let bytes = self.add.unwrap_or(0) - self.subtract.unwrap_or(0);
-        let mut adjustment = NewAdjustment::new(day, self.pool, bytes);
+        let settles = bytes == 0 && !self.undo;
+        if self.day.is_none() && !settles {
+            return Err(Failure::usage("--from requires --slave, or --add 0B"));
+        }
+
+        let mut adjustment = NewAdjustment::new(from, self.pool, bytes);
         adjustment.index = self.index;
-
-        // The statement is read first, because it shows what the adjustment is about to replace or settle.
-        let client = context.client.connect()?;
-        let statement = statement_of(&client, day).await?;
-        let replaced = statement.as_ref().and_then(|statement| replaced_by(statement, &adjustment));
-        client.adjust_usage(&adjustment).await?;
-
-        for refused in statement.iter().flat_map(|statement| &statement.excluded_adjustments) {
-            if refused.late && refused.pool == adjustment.pool {
-                context.out.say(&format!("settled refused usage of {} ({})", refused.change(), plain(&refused.reason)));
-            }
-        }
-
-        for entry in statement.iter().flat_map(|statement| &statement.missing_data) {
-            // The data of a slave that has merely stopped reporting is not settled, because it can still arrive.
-            if entry.reason != MissingReason::Silent && entry.pool == adjustment.pool {
-                context.out.say(&format!("settled the missing data of slave {} on this day", plain(&entry.slave)));
-            }
-        }
-
-        let summary = match (replaced.as_deref(), bytes) {
-            (Some([]), 0) if self.undo => "there was no adjustment to remove".to_owned(),
-            (Some([]), 0) => "the usage stays as it was reported".to_owned(),
-            (Some([]), _) => "set the adjustment".to_owned(),
-            (Some([old, ..]), 0) => format!("removed the adjustment of {} ({})", old.change(), plain(&old.reason)),
-            (Some([old, ..]), _) => format!("replaced the adjustment of {} ({})", old.change(), plain(&old.reason)),
-            (None, 0) => "removed the adjustment, if there was one".to_owned(),
-            (None, _) => "set the adjustment, in place of any earlier one".to_owned(),
-        };
-        context.out.say(&format!("{summary}; see quartermaster statement --from {day} --to {day}"));
-        context.out.say("note: warnings and true-up reports still follow the reported usage");
-        Ok(())
+        adjustment.settle = (bytes == 0).then_some(settles);
+        adjustment.to = self.to;
+        adjustment.keep_earlier = bytes != 0;
+        adjust_pool(context, &adjustment).await
     }
 }
 
-/// Returns a day's statement, or `None` if the caller cannot read it.
-async fn statement_of(client: &Client, day: Date) -> Result<Option<Statement>, Failure> {
-    match client.statement(Period::Between(day, day), &StatementScope::All, None).await {
-        // If the day is invalid, the adjustment itself gets the more helpful error.
+async fn adjust_pool(context: &Context, adjustment: &NewAdjustment) -> Result<(), Failure> {
+    let (from, to) = (adjustment.day, adjustment.to.unwrap_or(adjustment.day));
+    let client = context.client.connect()?;
+    let before = statement_of(&client, from, to).await?;
+    client.adjust_usage(adjustment).await?;
+
+    // The request has succeeded, so it must not fail for lack of a statement.
+    let after = statement_of(&client, from, to).await.unwrap_or_default();
+    if let Some((before, after)) = before.as_ref().zip(after.as_ref()) {
+        let [old, new] = [before, after].map(|statement| entries(statement, adjustment.pool.as_deref()));
+        old.difference(&new).for_each(|entry| context.out.say(&format!("settled {entry}")));
+        new.difference(&old).for_each(|entry| context.out.say(&format!("opened {entry}")));
+    }
+
+    let summary = match (adjustment.settle, before.and_then(|statement| replaced_by(&statement, adjustment)).as_deref())
+    {
+        (None, _) => "set the adjustment".to_owned(),
+        (Some(true), _) => "no amount has changed".to_owned(),
+        (Some(false), Some([])) => "there was no adjustment to remove".to_owned(),
+        (Some(false), Some([old, ..])) => {
+            format!("removed the adjustment of {} ({})", old.change(), plain(&old.reason))
+        }
+        (Some(false), None) => "removed the adjustment, if there was one".to_owned(),
+    };
+    context.out.say(&format!("{summary}; see quartermaster statement --from {from} --to {to}"));
+    if adjustment.bytes != 0 {
+        context.out.say("note: warnings and true-up reports still follow the reported usage");
+    }
+    Ok(())
+}
+
+/// Returns the statement of some days, or `None` if the caller cannot read it.
+async fn statement_of(client: &Client, from: Date, to: Date) -> Result<Option<Statement>, Failure> {
+    match client.statement(Period::Between(from, to), &StatementScope::All, None).await {
+        // If a day is invalid, the adjustment itself gets the more helpful error.
         Err(ClientError::Refused { status: 400 | 403 | 404, .. }) => Ok(None),
         other => Ok(Some(other?)),
     }
+}
+
+/// Describes the entries of a pool that can be settled.
+fn entries(statement: &Statement, pool: Option<&str>) -> BTreeSet<String> {
+    let refused = statement.excluded_adjustments.iter().filter(|one| one.late && one.pool.as_deref() == pool);
+    let missing = statement.missing_data.iter().filter(|one| one.pool.as_deref() == pool);
+    let overlaps = statement.possible_overlaps.iter().filter(|one| one.pool.as_deref() == pool);
+
+    let refused = refused.map(|one| format!("refused usage of {} ({})", one.change(), plain(&one.reason)));
+    let missing = missing.map(|one| format!("the missing data of slave {} for {}", plain(&one.slave), one.days()));
+    let overlaps = overlaps.map(|one| format!("the overlap of slave {} on {}", plain(&one.slave), one.day));
+    refused.chain(missing).chain(overlaps).collect()
 }
 
 /// Returns the adjustments that a new one replaces, or `None` if the statement does not show their pool.
@@ -160,6 +182,22 @@ fn replaced_by(statement: &Statement, new: &NewAdjustment) -> Option<Vec<UsageAd
     // is none only if the statement includes the pool.
     let is_visible = !replaced.is_empty() || statement.pools.iter().any(|pool| pool.name == new.pool);
     is_visible.then_some(replaced)
+}
+
+/// Rewrites a pool, a slave or a page of them for a table, so that today's usage is the billed one.
+pub(crate) fn with_billed(mut value: Value) -> Value {
+    if let Some(Value::Array(items)) = value.get_mut("items") {
+        *items = std::mem::take(items).into_iter().map(with_billed).collect();
+    }
+    if let Some((counted, quota)) =
+        value[name!(Pool.counted_bytes)].as_u64().zip(value[name!(Pool.effective_quota_bytes)].as_u64())
+    {
+        value[name!(Pool.state)] = json!(QuotaState::of(counted, quota));
+    }
+    if let Some(billed) = value[name!(Pool.adjusted_bytes)].as_u64() {
+        value[name!(Pool.used_bytes)] = with_reported(billed, value[name!(Pool.used_bytes)].as_u64()).into();
+    }
+    value
 }
 
 /// Formats a volume, and the reported one if an adjustment has changed it.

@@ -44,7 +44,7 @@ pub(crate) struct StatementCommand {
     /// Split volume by index instead of by pool, or with --type by worker time instead of seat time
     #[arg(long, value_parser = ["index", "workers"])]
     by: Option<String>,
-    /// User group that pays for its members' seats; can be repeated [default: all groups]
+    /// User group that pays for its members' seats; can be repeated [default: all groups, unless a user is in several]
     #[arg(long, value_name = "GROUP")]
     group: Vec<String>,
 }
@@ -77,6 +77,7 @@ fn tables(statement: &Statement) -> Vec<String> {
     sections.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
     sections.push(missing_data::table(&statement.missing_data));
     sections.push(missing_data::overlaps(&statement.possible_overlaps));
+    sections.push(missing_data::commands(statement));
 
     for seats in &statement.seat_types {
         let title = format!("Seat type {}: {}\n", plain(&seats.product), seats.summary());

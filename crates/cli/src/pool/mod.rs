@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
-use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, Slave};
+use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, Slave, UsageTop};
 use quartermaster_client::{Client, Request};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
@@ -24,6 +24,7 @@ use super::list::{self, Names};
 use super::print::{self, Field, Kind, format_cell};
 use super::search::Search;
 use super::{Context, Failure, Response, labels};
+use crate::accounting::adjustment::{with_billed, with_reported};
 use crate::list_edit::{LISTS, ListMode};
 use crate::warnings::{self, Object};
 
@@ -151,18 +152,6 @@ const TABLE_COLUMNS: [Field; 10] = [
     COLUMNS[8],
 ];
 
-/// Returns the columns of table output, with the adjusted usage after the reported one if any pool has an adjustment.
-fn table_columns(pools: &serde_json::Value) -> Vec<Field> {
-    let mut columns = TABLE_COLUMNS.to_vec();
-    let mut items = pools["items"].as_array().into_iter().flatten();
-    if items.any(|pool| pool.pointer(pointer!(Pool.adjusted_bytes)).is_some_and(serde_json::Value::is_u64)) {
-        let [.., adjusted] = COLUMNS;
-        let after_used_today = 4;
-        columns.insert(after_used_today, adjusted);
-    }
-    columns
-}
-
 pub(super) const FIELDS: [Field; 19] = [
     ("Name", pointer!(Pool.name), Kind::Plain),
     ("Stack", pointer!(Pool.stack), Kind::Plain),
@@ -194,8 +183,8 @@ impl PoolCommand {
                 let request = Request::pools().query("all", true).maybe("stack", stack);
                 let pools = search.list(&client, request).await?;
                 let pools = selection.apply(pools);
-                let columns = if context.out.is_table() { table_columns(&pools) } else { COLUMNS.to_vec() };
-                context.out.of(columns::POOLS).if_empty("no pools found").list(&pools, &columns)
+                let out = context.out.of(columns::POOLS).if_empty("no pools found");
+                if out.is_table() { out.list(&with_billed(pools), &TABLE_COLUMNS) } else { out.list(&pools, &COLUMNS) }
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
@@ -263,7 +252,12 @@ async fn resolve_slaves(client: &Client, names: Vec<Names>) -> Result<Vec<String
 /// Shows a pool. Table output also lists its slaves, ordered by usage.
 async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
     let pool = Response::<Pool>::to(Request::pool(name), client).await?;
-    context.out.one(&pool.json, &FIELDS)?;
+    if context.out.is_table() {
+        let [fields @ .., _adjusted] = FIELDS;
+        context.out.one(&with_billed(pool.json.clone()), &fields)?;
+    } else {
+        context.out.one(&pool.json, &FIELDS)?;
+    }
     // These names end in `*` but are not patterns, because they were stored before the cluster supported patterns.
     warnings::stored_literals(&pool.literal_slaves);
     if !context.out.is_table() {
@@ -277,17 +271,24 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
         labels.extend(members.read::<Page<Slave>>()?.items.into_iter().map(|slave| (slave.slave, slave.label)));
     }
 
-    // A slave that the pool lists by name is shown even if it has no usage.
-    let named = pool.slaves.iter().filter(|slave| !slave.ends_with('*')).map(|slave| (slave, &0));
-    let used: BTreeMap<&String, &u64> = named.chain(pool.slaves_used_bytes.iter().flatten()).collect();
-    let mut used: Vec<_> = used.into_iter().collect();
-    used.sort_by_key(|(_, bytes)| Reverse(**bytes));
+    // A slave that the pool lists by name is shown even if it has no usage. Each has its billed and its reported bytes.
+    let named = pool.slaves.iter().filter(|slave| !slave.ends_with('*')).map(|slave| (slave.clone(), (0, None)));
+    let mut used: BTreeMap<String, (u64, Option<u64>)> = named.collect();
+    if pool.adjusted_bytes.is_some() {
+        let top: UsageTop = client.send(Request::usage_top().query("pool", name).query("limit", 0)).await?.read()?;
+        used.extend(top.rows.into_iter().map(|row| (row.name, (row.used_bytes, row.reported_bytes))));
+    } else {
+        used.extend(pool.slaves_used_bytes.iter().flatten().map(|(slave, bytes)| (slave.clone(), (*bytes, None))));
+    }
+    let mut used: Vec<_> = used.iter().collect();
+    used.sort_by_key(|(_, (bytes, _))| Reverse(*bytes));
 
-    let row = |(slave, bytes): (&String, &u64)| {
-        let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(pool.used_bytes.max(1)));
+    let total = pool.adjusted_bytes.unwrap_or(pool.used_bytes).max(1);
+    let row = |(slave, (bytes, reported)): (&String, &(u64, Option<u64>))| {
+        let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(total));
         vec![
             format_cell(labels.get(slave).unwrap_or(slave), Kind::Plain),
-            format_cell(bytes, Kind::Bytes),
+            with_reported(*bytes, *reported),
             share,
             print::plain(slave),
         ]

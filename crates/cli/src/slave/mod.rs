@@ -13,6 +13,7 @@ use super::list::{self, Names};
 use super::print::{Field, Kind};
 use super::search::Search;
 use super::{Context, Exit, Failure, labels, now};
+use crate::accounting::adjustment::with_billed;
 use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
@@ -67,8 +68,7 @@ pub(super) enum SlaveCommand {
     },
     /// Remove retired slaves; their usage remains in the totals
     ///
-    /// Do this only after you have sent the period's bills. Statements no longer say that a removed slave's data is
-    /// missing, so a host that has failed looks as if it had been retired.
+    /// Statements keep listing the days on which a removed slave was silent, but become final despite them.
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
         /// Slave GUID or label
@@ -134,11 +134,16 @@ impl SlaveCommand {
                 };
                 let slaves = search.list(&client, request).await?;
                 let out = context.out.of(columns::SLAVES).if_empty("no slaves found");
-                out.list(&slaves, if out.is_table() { &TABLE_COLUMNS } else { &COLUMNS })
+                if out.is_table() {
+                    out.list(&with_billed(slaves), &TABLE_COLUMNS)
+                } else {
+                    out.list(&slaves, &COLUMNS)
+                }
             }
             SlaveCommand::Show { guid } => {
                 let guid = labels::slave(&client, guid).await?;
-                context.out.one(&client.send(Request::slave(&guid)).await?.json()?, &FIELDS)
+                let slave = client.send(Request::slave(&guid)).await?.json()?;
+                context.out.one(&if context.out.is_table() { with_billed(slave) } else { slave }, &FIELDS)
             }
             SlaveCommand::Edit { guid, label } => {
                 let guid = labels::slave(&client, guid).await?;

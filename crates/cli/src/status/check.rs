@@ -13,7 +13,7 @@ use quartermaster_client::types::{
     Attention, AttentionItem, Cluster, Page, Settings, Severity, Slave, Timestamp, Topic,
 };
 use quartermaster_client::{Client, Request};
-use quartermaster_core::projection::status::silence::MIN_SILENCE_MS;
+use quartermaster_core::domain::accounting::silence::MIN_SILENCE_MS;
 use quartermaster_presentation::health::{self, Kind, has_leader, kinds, quoted};
 use quartermaster_types::quantity::counted;
 use serde::Serialize;

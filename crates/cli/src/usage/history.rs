@@ -106,7 +106,8 @@ impl History {
         let request = request.maybe("day", self.period.to).query("limit", limit);
         let top = Response::<UsageTop>::to(request, client).await?;
 
-        let mut summary = format!("{}: {} total", top.day, format_cell(top.bytes, Kind::Bytes));
+        let mut summary =
+            format!("{}: {} total", top.day, billed_total(top.bytes, top.reported_bytes, top.billed_bytes));
         if top.over == Some(true)
             && let Some(quota) = top.quota_bytes
         {
@@ -201,6 +202,12 @@ fn usage_csv(out: Output, rows: &[Value], columns: &[Field], unadjusted_days: &[
     out.table(&rows, &columns)
 }
 
+/// Formats a day's total as it is billed, even if the grouping leaves out an adjustment.
+fn billed_total(bytes: u64, reported: Option<u64>, billed: Option<u64>) -> String {
+    let billed = billed.unwrap_or(bytes);
+    with_reported(billed, Some(reported.unwrap_or(bytes)).filter(|reported| *reported != billed))
+}
+
 fn top_table(top: &UsageTop) -> String {
     let row = |row: &UsageTopRow| {
         let change = row.before_bytes.map_or("-".to_owned(), |before| {
@@ -209,7 +216,7 @@ fn top_table(top: &UsageTop) -> String {
         });
         vec![
             format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain),
-            format_cell(row.used_bytes, Kind::Bytes),
+            with_reported(row.used_bytes, row.reported_bytes),
             format!("{}.{} %", row.share_permille / 10, row.share_permille % 10),
             change,
             format_cell(row.average_bytes, Kind::Bytes),
@@ -248,6 +255,7 @@ fn day_rows(history: &UsageHistory) -> Vec<Value> {
             row[name!(UsageDay.closed)] = json!(day.closed);
             row[name!(UsageDay.state)] = json!(day.state);
             row["unknown_days"] = json!(unknown);
+            row["day_billed_bytes"] = json!(day.billed_bytes.unwrap_or(day.bytes));
             // With `--pool`, the rows have no quotas of their own, so each repeats the pool's quota for that day.
             if day.quota_bytes.is_some() {
                 row[name!(UsageRow.quota_bytes)] = json!(day.quota_bytes);
@@ -263,7 +271,7 @@ fn day_rows(history: &UsageHistory) -> Vec<Value> {
 fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
-        let total = with_reported(day.bytes, day.reported_bytes);
+        let total = billed_total(day.bytes, day.reported_bytes, day.billed_bytes);
         let closed = format_cell(day.closed, Kind::Plain);
         let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::ExactBytes)).unwrap_or_default();
         let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();

@@ -327,7 +327,7 @@ async fn target_pool_control(visit: &Visit) -> Control {
     let mut options = vec![Choice::new("", "Choose one", "")];
     // A fixed pool cannot be edited, so no slaves can be added to it.
     for pool in pools.iter().filter(|pool| !pool.fixed && pool.name != visit.param("name")) {
-        let used = quantity::human(pool.used_bytes);
+        let used = quantity::human(pool.adjusted_bytes.unwrap_or(pool.used_bytes));
         let quota = quantity::exact(pool.effective_quota_bytes);
         options.push(Choice::new(&pool.name, &pool.name, &format!("{used} of {quota} today")));
     }

@@ -48,7 +48,13 @@ pub(super) fn id(line: &str) -> &str {
 pub(super) async fn picker(visit: &Visit) -> Control {
     let url = Url::api("slaves").with("pool", visit.param("name")).with("sort", "-used").with("limit", MAX_OFFERED);
     let slaves = visit.api.get::<Page<Slave>>(url).await.map(|page| page.items).unwrap_or_default();
-    let choice = |slave: &Slave| Choice::new(&slave.slave, &slave.label, &format!("{} today", human(slave.used_bytes)));
+    let choice = |slave: &Slave| {
+        Choice::new(
+            &slave.slave,
+            &slave.label,
+            &format!("{} today", human(slave.adjusted_bytes.unwrap_or(slave.used_bytes))),
+        )
+    };
     Control::Checkboxes(slaves.iter().map(choice).collect())
 }
 

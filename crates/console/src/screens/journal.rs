@@ -8,7 +8,7 @@ use quartermaster_core::domain::command::CommandKind;
 use quartermaster_presentation::explanation::with_display_names;
 use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 use crate::api::{Problem, Result, plain};
@@ -234,8 +234,17 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
 fn event_sections(visit: &Visit, events: &[Event]) -> Vec<Section> {
     let mut sections = Vec::new();
     for event in events.iter().take(MAX_EVENTS) {
-        let event = json!(event);
-        sections.push(Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
+        let Value::Object(event) = json!(event) else { continue };
+        let title = words(&plain(&event[TAG]));
+
+        // A list of objects, such as the days of a correction, gets a table of its own.
+        let (lists, facts): (Map<_, _>, Map<_, _>) = event.into_iter().partition(|(_, value)| value[0].is_object());
+        sections.push(Section::new(&title).half().block(fields(visit, &facts.into())));
+        for (name, rows) in lists.iter().filter_map(|(name, list)| Some((name, list.as_array()?))) {
+            let table = Table::of_objects(&visit.clock, &rows[..rows.len().min(ROWS)]);
+            let more = (rows.len() > ROWS).then(|| format!("The export contains {} more.", rows.len() - ROWS));
+            sections.push(Section::new(&words(name)).block(Block::Table(table)).blocks(more.map(Block::text)));
+        }
     }
 
     if events.len() > MAX_EVENTS {

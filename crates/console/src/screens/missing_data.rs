@@ -11,7 +11,9 @@ pub(super) fn section(entries: &[MissingData]) -> Option<Section> {
     }
 
     let rows = entries.iter().take(MAX_ROWS).map(|entry| {
-        vec![Cell::text(&entry.slave), pool(entry.pool.as_deref()), Cell::text(entry.days()), Cell::text(entry.cause())]
+        let days = Cell::text(entry.days()).note(if entry.holds_final { "Not final until settled" } else { "" });
+        let cause = Cell::text(entry.cause()).note(remedy(entry.settle_with.as_deref()));
+        vec![Cell::text(&entry.slave), pool(entry.pool.as_deref()), days, cause]
     });
     let table = Table::new(&["Slave", "Pool", "Days", "Cause"], rows);
     Some(Section::new("Missing data").block(Block::Table(table)).blocks(truncation(entries.len())))
@@ -24,10 +26,16 @@ pub(super) fn overlaps(overlaps: &[PossibleOverlap]) -> Option<Section> {
 
     let rows = overlaps.iter().take(MAX_ROWS).map(|overlap| {
         let day = Cell::text(overlap.day.to_string());
-        vec![day, Cell::text(&overlap.slave), pool(overlap.pool.as_deref()), Cell::bytes(overlap.bytes)]
+        let slave = Cell::text(&overlap.slave).note(remedy(overlap.settle_with.as_deref()));
+        vec![day, slave, pool(overlap.pool.as_deref()), Cell::bytes(overlap.bytes)]
     });
     let table = Table::new(&["Day", "Slave", "Pool", "Volume"], rows);
     Some(Section::new("Possibly counted twice").block(Block::Table(table)).blocks(truncation(overlaps.len())))
+}
+
+/// Returns the note that names the command which settles an entry.
+pub(super) fn remedy(command: Option<&str>) -> String {
+    command.map(|command| format!("To accept this: {command}")).unwrap_or_default()
 }
 
 fn pool(name: Option<&str>) -> Cell {

@@ -4,6 +4,7 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{self as api, GateState, Pool, PoolFilter, QuotaState, Slave, SlaveState, Stack, Topic};
+use quartermaster_types::quantity;
 
 use super::{own_items, top, usage};
 use crate::api::Result;
@@ -180,7 +181,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         ("Id", Cell::code(id)),
         ("State", slave_state(&slave)),
         ("Pool", visit.named("pool", slave.pool.as_deref().unwrap_or_default())),
-        ("Used today", Cell::bytes(slave.used_bytes)),
+        ("Used today", slave_used(&slave)),
         ("Disallowed today", Cell::bytes(slave.disallowed_bytes)),
         ("Warnings", Cell::number(slave.warning_count).note(joined(&slave.warning_days))),
         ("First report", visit.clock.time(slave.first_report)),
@@ -220,7 +221,7 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
             visit.slave(&slave.slave, Some(&slave.label)),
             slave_state(slave),
             visit.named("pool", slave.pool.as_deref().unwrap_or_default()),
-            Cell::bytes(slave.used_bytes),
+            slave_used(slave),
             Cell::number(slave.warning_count),
             visit.clock.relative(slave.last_report),
         ]
@@ -236,14 +237,18 @@ pub(super) async fn stacks(visit: &Visit) -> Result<Vec<Stack>> {
     Ok(visit.api.get::<api::Page<Stack>>(Url::api("stacks").with("limit", MAX_STACKS)).await?.items)
 }
 
-/// Shows a pool's usage against its quota, and what that means for its gate.
+/// Shows a pool's billed usage against its quota, and what that means for its gate.
 pub(super) fn used(visit: &Visit, pool: &Pool) -> Cell {
-    let used = Cell::volume(pool.used_bytes, pool.effective_quota_bytes);
-    let adjusted =
-        pool.adjusted_bytes.map(|bytes| format!("Adjusted to {}", quartermaster_types::quantity::human(bytes)));
+    let used = Cell::volume(pool.adjusted_bytes.unwrap_or(pool.used_bytes), pool.effective_quota_bytes);
+    let reported = pool.adjusted_bytes.map(|_| format!("Reported: {}", quantity::human(pool.used_bytes)));
     let gate = pool.gate.and_then(|gate| gate.summary(|time| visit.clock.minute(time)));
-    let notes: Vec<String> = adjusted.into_iter().chain(gate.map(|summary| format!("Gate: {summary}"))).collect();
+    let notes: Vec<String> = reported.into_iter().chain(gate.map(|summary| format!("Gate: {summary}"))).collect();
     if notes.is_empty() { used } else { used.note(notes.join(". ")) }
+}
+
+fn slave_used(slave: &Slave) -> Cell {
+    Cell::bytes(slave.adjusted_bytes.unwrap_or(slave.used_bytes))
+        .reported(slave.adjusted_bytes.and(Some(slave.used_bytes)))
 }
 
 /// Returns the actions for a pool's gate. Only a pool with a budget has any.
@@ -260,7 +265,8 @@ fn state(pool: &Pool) -> Cell {
         return Cell::badge(Tone::Bad, if pool.in_violation { "in violation, closed" } else { "closed" });
     }
 
-    match (pool.active, pool.in_violation, pool.state) {
+    let counted = pool.counted_bytes.map(|bytes| QuotaState::of(bytes, pool.effective_quota_bytes));
+    match (pool.active, pool.in_violation, counted.or(pool.state)) {
         (false, _, Some(QuotaState::Over)) => Cell::badge(Tone::Warning, "inactive, over quota"),
         (false, ..) => Cell::badge(Tone::Info, "inactive"),
         (_, true, Some(QuotaState::Over)) => Cell::badge(Tone::Bad, "in violation, over quota"),

@@ -77,8 +77,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
         .section(missing_data::section(&statement.missing_data))
         .section(missing_data::overlaps(&statement.possible_overlaps))
-        .section(adjustments("Adjustments", &statement.adjustments))
-        .section(adjustments("Not included", &statement.excluded_adjustments));
+        .section(adjustments(visit, "Adjustments", &statement.adjustments))
+        .section(adjustments(visit, "Not included", &statement.excluded_adjustments));
 
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
@@ -160,8 +160,12 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
             days => Cell::badge(Tone::Warning, &format!("{days} days over")),
         };
 
-        let mut cells =
-            vec![name, Cell::text(&pool.stack), used(pool.used_bytes, pool.reported_bytes), share(pool.share_ppm)];
+        let mut cells = vec![
+            name,
+            Cell::text(&pool.stack),
+            Cell::bytes(pool.used_bytes).reported(pool.reported_bytes),
+            share(pool.share_ppm),
+        ];
         cells.extend(pool.cost_cents.map(cost));
         cells.extend([peak, over]);
         cells
@@ -177,13 +181,13 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.pools.len(), MAX_ROWS, "pools"))
 }
 
-fn used(bytes: u64, reported: Option<u64>) -> Cell {
-    Cell::bytes(bytes).note(reported.map(|bytes| format!("Reported: {}", human(bytes))).unwrap_or_default())
-}
-
 fn indexes(statement: &Statement) -> Section {
     let rows = statement.indexes.iter().take(MAX_ROWS).map(|index| {
-        let cells = [Cell::text(index.label()), used(index.used_bytes, index.reported_bytes), share(index.share_ppm)];
+        let cells = [
+            Cell::text(index.label()),
+            Cell::bytes(index.used_bytes).reported(index.reported_bytes),
+            share(index.share_ppm),
+        ];
         cells.into_iter().chain(index.cost_cents.map(cost)).collect()
     });
     let mut heads = vec!["Index", "Volume", "Share"];
@@ -196,7 +200,7 @@ fn indexes(statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.indexes.len(), MAX_ROWS, "indexes"))
 }
 
-pub(super) fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
+pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
     if entries.is_empty() {
         return None;
     }
@@ -205,16 +209,23 @@ pub(super) fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Se
         let pool = Cell::text(adjustment.pool.as_deref().unwrap_or(Statement::NO_POOL));
         let index = adjustment.index.as_ref().filter(|index| !index.is_empty());
         let pool = pool.note(index.map(|index| format!("Index {index}")).unwrap_or_default());
+        let kind = if adjustment.moved { "Moved" } else { "Corrected" };
+        let slave = adjustment.slave.as_ref().map(|id| visit.slave(id, adjustment.label.as_deref()).note(kind));
         vec![
             Cell::text(adjustment.day.to_string()),
             pool,
+            slave.unwrap_or_else(|| Cell::text("")),
             Cell::figure(adjustment.change()),
-            Cell::text(adjustment.explanation()),
+            Cell::text(&adjustment.reason).note(missing_data::remedy(adjustment.settle_with.as_deref())),
         ]
     });
+    let count = entries.len();
+    let more = (count > MAX_ROWS).then(|| {
+        format!("Only {MAX_ROWS} of {count} adjustments are shown. The statement's CSV file has all of them.")
+    });
     let section = Section::new(title)
-        .block(Block::Table(Table::new(&["Day", "Pool", "Adjustment", "Reason"], rows)))
-        .blocks(period_form::truncation(entries.len(), MAX_ROWS, "adjustments"));
+        .block(Block::Table(Table::new(&["Day", "Pool", "Slave", "Adjustment", "Reason"], rows)))
+        .blocks(more.map(Block::text));
     Some(section)
 }
 

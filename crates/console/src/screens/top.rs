@@ -1,6 +1,7 @@
 //! The table of a day's top consumers, compared with their typical usage.
 
 use quartermaster_types::api::{Date, UsageTop, UsageTopRow, unadjusted_note};
+use quartermaster_types::quantity::human;
 
 use super::usage;
 use super::week_earlier::WeekEarlier;
@@ -34,7 +35,7 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
     let row = |row: &UsageTopRow| {
         vec![
             usage::name(visit, by, &row.name, row.label.as_deref()),
-            Cell::part(row.used_bytes, row.share_permille),
+            Cell::part(row.used_bytes, row.share_permille).reported(row.reported_bytes),
             optional_bytes(row.average_bytes),
             optional_bytes(row.peak_bytes),
             bytes_before(row).map_or(Cell::figure(""), |before| Cell::change(before, row.used_bytes)),
@@ -43,7 +44,13 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
     let heads = [head, "Used", "Average", "Highest", "Change"];
     let table = Table::sorted(&heads, top.rows.iter().map(row), &visit.sorting(by, "-Used"));
 
-    let mut section = Section::new(title).block(table.or("No usage was reported on this day."));
+    let empty = if top.day < top.kept_from {
+        "These details are not kept for this day."
+    } else {
+        "No usage was reported on this day."
+    };
+    let billed = top.billed_bytes.map(|bytes| format!("After adjustments, this day is billed {}.", human(bytes)));
+    let mut section = Section::new(title).block(table.or(empty)).blocks(billed.map(Block::text));
     section.note = if is_today { "today so far".to_owned() } else { top.day.to_string() };
     section.blocks(unadjusted_note(&top.unadjusted_days).map(Block::text))
 }

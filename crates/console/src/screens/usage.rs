@@ -1,15 +1,17 @@
 //! The Usage screen, and the volume charts that other pages embed.
 //!
 //! `by` selects how usage is grouped, for example by pool or by host. For each day, the API returns a row for each
-//! name, such as the host `web-1`. Not every grouping reflects adjustments, and a note then lists the unadjusted days.
+//! name, such as the host `web-1`. Not every grouping reflects adjustments, but every bar is as high as what is billed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quartermaster_core::projection::usage::pool_usage::MAX_CLOSED_DAYS;
 use quartermaster_types::api::{
-    Date, DayState, PeriodPreset, Timestamp, Topic, UsageChanges, UsageHistory, UsageHours, UsageRow, unadjusted_note,
+    Date, DayState, PeriodPreset, Timestamp, Topic, UsageChanges, UsageDay, UsageHistory, UsageHours, UsageRow,
+    unadjusted_note,
 };
+use quartermaster_types::quantity::human;
 
 use super::{own_items, period, pools, statement, totals};
 use crate::api::{Problem, Result};
@@ -60,13 +62,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Ok(history) => history,
         Err(problem) => return Ok(page.problem(problem).section(days)),
     };
-    let chart = stacked_chart(&history, &quotas(visit, &history, pool).await?);
+    let chart = stacked_chart(&history, &day_totals(visit, &history, pool).await?);
+    let is_adjusted = history.days.iter().any(|day| day.reported_bytes.is_some());
     let incomplete = Notice::new(Tone::Warning, "Today's usage is incomplete.")
         .more("Slaves hold their reports until the cluster has a leader.");
     let csv = Link::new("CSV", query(visit.page("export/usage.csv")).with("from", history.from).with("to", history.to));
     Ok(page
         .notice(visit.is_stale().then_some(incomplete))
-        .section(days.links([csv]).block(chart).blocks(remarks(&history)))
+        .section(days.links([csv]).block(chart).blocks(remarks(&history, is_adjusted)))
         .section(totals::section(visit, by, pool, (history.from, history.to)).await.half())
         .section(changes(visit, by, pool, history.to).await.half()))
 }
@@ -92,25 +95,53 @@ pub(super) fn head_and_title(by: &str) -> (&'static str, &'static str) {
     }
 }
 
-/// Returns the daily quota of a pool, or of all stacks that are active or were used. Days without usage have no recorded
-/// quota.
-async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTreeMap<Date, u64>> {
+/// The figures of a whole day.
+struct DayTotal {
+    billed: u64,
+    reported: u64,
+    /// Days without usage have no recorded quota.
+    quota: Option<u64>,
+}
+
+/// Returns the figures of a pool, or of the whole cluster with the quota of all stacks that are active or were used.
+async fn day_totals(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTreeMap<Date, DayTotal>> {
     let url = Url::api("usage/days").with("from", history.from).with("to", history.to);
     let url = if pool.is_empty() { url.with("by", "stack") } else { url.with("name", pool) };
     let totals: UsageHistory = visit.api.get(url).await?;
     let stacks = pools::stacks(visit).await?;
 
     let is_active = |row: &UsageRow| stacks.iter().any(|stack| stack.id == row.name && stack.active);
-    let mut quotas = BTreeMap::new();
-    for day in totals.days.iter().filter(|day| !day.rows.is_empty()) {
-        let relevant = day.rows.iter().filter(|row| row.used_bytes > 0 || is_active(row));
-        quotas.insert(day.day, sum(relevant.filter_map(|row| row.quota_bytes)));
+    let total = |day: &UsageDay| {
+        let relevant =
+            day.rows.iter().filter(|row| row.used_bytes > 0 || row.reported_bytes.is_some() || is_active(row));
+        let quota = relevant.filter_map(|row| row.quota_bytes).reduce(u64::saturating_add);
+        if pool.is_empty() {
+            return DayTotal { billed: day.bytes, reported: day.reported_bytes.unwrap_or(day.bytes), quota };
+        }
+        DayTotal { quota, ..total_of_rows(day) }
+    };
+    Ok(totals.days.iter().map(|day| (day.day, total(day))).collect())
+}
+
+fn total_of_rows(day: &UsageDay) -> DayTotal {
+    DayTotal {
+        billed: sum(day.rows.iter().map(|row| row.used_bytes)),
+        reported: sum(day.rows.iter().map(|row| row.reported_bytes.unwrap_or(row.used_bytes))),
+        quota: day.rows.first().and_then(|row| row.quota_bytes),
     }
-    Ok(quotas)
+}
+
+/// Adds the reported bytes to the names of the bars that show another figure.
+fn name_adjusted_bars(bars: &mut [Bar], from: Date, totals: &BTreeMap<Date, DayTotal>) {
+    for (bar, date) in bars.iter_mut().zip(from.0.iter_days()) {
+        if let Some(total) = totals.get(&Date(date)).filter(|total| total.reported != total.billed) {
+            bar.name = format!("{} (reported: {})", bar.name, human(total.reported));
+        }
+    }
 }
 
 /// Says which days are unknown or adjusted, because a missing bar looks the same as a day without usage.
-fn remarks(history: &UsageHistory) -> Vec<Block> {
+fn remarks(history: &UsageHistory, is_adjusted: bool) -> Vec<Block> {
     let mut remarks = Vec::new();
     if let Some(kept) = history.kept_from.filter(|kept| *kept > history.from) {
         remarks.push(format!("Usage by {} is available only from {kept} onward.", history.by));
@@ -124,10 +155,9 @@ fn remarks(history: &UsageHistory) -> Vec<Block> {
         remarks.push(format!("Usage is incomplete or missing for {unknown}."));
     }
 
-    if history.days.iter().any(|day| day.reported_bytes.is_some()) {
-        remarks.push("Some days were adjusted. The statement also shows what was reported.".to_owned());
+    if is_adjusted {
+        remarks.push("Some days were adjusted. The chart's table also shows what was reported.".to_owned());
     }
-    remarks.extend(unadjusted_note(&history.unadjusted_days));
     remarks.into_iter().map(Block::text).collect()
 }
 
@@ -154,25 +184,33 @@ fn largest_series(history: &UsageHistory) -> Vec<Series<'_>> {
     largest
 }
 
-/// Charts daily usage against the quota. Each bar has a part for each of the largest names, and one for the rest.
-fn stacked_chart(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block {
+/// Charts daily usage against the quota. Each bar has a part for each of the largest names, one for the rest, and one for
+/// adjustments that the grouping leaves out.
+fn stacked_chart(history: &UsageHistory, totals: &BTreeMap<Date, DayTotal>) -> Block {
     let largest = largest_series(history);
     let mut bars = daily_bars(history.from, history.to, |date| {
-        let day = history.days.iter().find(|day| day.day == date)?;
-        let used_by = |name: &str| sum(day.rows.iter().filter(|row| row.name == name).map(|row| row.used_bytes));
-        let mut parts: Vec<u64> = largest.iter().map(|series| used_by(series.name)).collect();
-        let rest = day.bytes.saturating_sub(sum(parts.iter().copied()));
-        parts.push(rest);
-        Some(BarValues { parts, limit: quotas.get(&date).copied() })
-    });
+        let total = totals.get(&date).filter(|_| Some(date) >= history.kept_from);
+        let day = history.days.iter().find(|day| day.day == date);
+        let billed = total.map(|total| total.billed).or(day.map(|day| day.bytes))?;
 
-    // The part for the rest is dropped if it is empty on every day.
-    let mut series: Vec<&str> = largest.iter().map(|series| series.label).collect();
-    if bars.iter().any(|bar| bar.parts.last().is_some_and(|rest| *rest > 0)) {
-        series.push("All others");
-    }
-    for bar in &mut bars {
-        bar.parts.truncate(series.len());
+        // It is not known from which names an adjustment has subtracted, so such a day has only one part.
+        let day = day.filter(|day| day.bytes <= billed);
+        let rows = || day.into_iter().flat_map(|day| &day.rows);
+        let used_by = |name: &str| sum(rows().filter(|row| row.name == name).map(|row| row.used_bytes));
+        let mut parts: Vec<u64> = largest.iter().map(|series| used_by(series.name)).collect();
+        let listed = day.map_or(0, |day| day.bytes);
+        parts.extend([listed.saturating_sub(sum(parts.iter().copied())), billed - listed]);
+        Some(BarValues { parts, limit: total.and_then(|total| total.quota) })
+    });
+    name_adjusted_bars(&mut bars, history.from, totals);
+
+    // A part is dropped if it is empty on every day.
+    let mut series: Vec<&str> = largest.iter().map(|series| series.label).chain(["All others", "Adjusted"]).collect();
+    for index in (0..series.len()).rev() {
+        if bars.iter().filter_map(|bar| bar.parts.get(index)).all(|bytes| *bytes == 0) {
+            series.remove(index);
+            bars.iter_mut().filter(|bar| !bar.parts.is_empty()).for_each(|bar| _ = bar.parts.remove(index));
+        }
     }
     volume_chart("Volume by day", &series, &bars)
 }
@@ -195,16 +233,13 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> (Section, Option<Secti
             return Ok((single_series_chart(&history), history));
         }
         let history = days(visit, period, "sourcetype", Selection::Pool(name)).await?;
-        let chart = stacked_chart(&history, &quotas(visit, &history, name).await?);
+        let chart = stacked_chart(&history, &day_totals(visit, &history, name).await?);
         Ok::<_, Problem>((chart, history))
     };
 
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
     match chart.await {
-        Ok((chart, history)) => {
-            let note = unadjusted_note(&history.unadjusted_days);
-            (section.block(chart).blocks(note.map(Block::text)), corrections(&history))
-        }
+        Ok((chart, history)) => (section.block(chart), corrections(visit, history)),
         Err(problem) => (section.block(problem), None),
     }
 }
@@ -214,13 +249,19 @@ pub(super) async fn of_slave(visit: &Visit, id: &str) -> (Section, Option<Sectio
     let period = period::days(visit);
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
     match days(visit, period, "slave", Selection::Name(id)).await {
-        Ok(history) => (section.block(single_series_chart(&history)).blocks(remarks(&history)), corrections(&history)),
+        Ok(history) => {
+            let is_adjusted = history.days.iter().flat_map(|day| &day.rows).any(|row| row.reported_bytes.is_some());
+            let section = section.block(single_series_chart(&history)).blocks(remarks(&history, is_adjusted));
+            (section.blocks(unadjusted_note(&history.unadjusted_days).map(Block::text)), corrections(visit, history))
+        }
         Err(problem) => (section.block(problem), None),
     }
 }
 
-fn corrections(history: &UsageHistory) -> Option<Section> {
-    statement::adjustments("Corrections", &history.corrections)
+fn corrections(visit: &Visit, history: UsageHistory) -> Option<Section> {
+    let mut all = [history.adjustments, history.corrections].concat();
+    all.sort_by_key(|one| one.day);
+    statement::adjustments(visit, "Corrections", &all)
 }
 
 /// Charts a stack's usage against its quota.
@@ -247,10 +288,12 @@ async fn days(visit: &Visit, (from, to): (Date, Date), by: &str, selection: Sele
 }
 
 fn single_series_chart(history: &UsageHistory) -> Block {
-    let bars = daily_bars(history.from, history.to, |date| {
-        let rows = &history.days.iter().find(|day| day.day == date)?.rows;
-        Some(BarValues { parts: vec![sum(rows.iter().map(|row| row.used_bytes))], limit: rows.first()?.quota_bytes })
+    let used = history.days.iter().filter(|day| !day.rows.is_empty());
+    let totals: BTreeMap<Date, DayTotal> = used.map(|day| (day.day, total_of_rows(day))).collect();
+    let mut bars = daily_bars(history.from, history.to, |date| {
+        totals.get(&date).map(|total| BarValues { parts: vec![total.billed], limit: total.quota })
     });
+    name_adjusted_bars(&mut bars, history.from, &totals);
     volume_chart("Volume by day", &["Used"], &bars)
 }
 

@@ -177,6 +177,11 @@ impl Cell {
         Cell { look: Look::Badge(tone), ..Cell::text(words(text)) }
     }
 
+    /// Adds the reported bytes to a billed figure, if they differ.
+    pub(crate) fn reported(self, bytes: Option<u64>) -> Cell {
+        self.note(bytes.map(|bytes| format!("Reported: {}", quantity::human(bytes))).unwrap_or_default())
+    }
+
     /// Shows used bytes against a quota.
     pub(crate) fn volume(used: u64, quota: u64) -> Cell {
         let exact = format!("{} of {} bytes", grouped(used), grouped(quota));

@@ -17,8 +17,10 @@ const MAX_STEPS: u64 = 4;
 /// A quota above this multiple of the highest bar is not drawn, because it would flatten the bars. Licensed seats are
 /// always drawn, so that unused seats do not look like missing data.
 const FAR: u64 = 4;
-/// From this many bars on, the quota is always drawn, because such a chart should show how usage approaches it.
+/// From this many bars on, [`FAR_IN_TREND`] applies instead, because such a chart should show how usage approaches
+/// the quota.
 const TREND_BARS: usize = 90;
+const FAR_IN_TREND: u64 = 20;
 /// The fraction of its slot that a bar fills.
 const FILL: f64 = 0.72;
 
@@ -162,8 +164,9 @@ impl Chart {
     pub(crate) fn new(title: &'static str, unit: Unit, series: &[&str], bars: &[Bar]) -> Chart {
         // The axis must reach the highest bar and every limit that is drawn.
         let highest_bar = bars.iter().map(Bar::total).max().unwrap_or(0);
-        let draws_all_limits = matches!(unit, Unit::Seats) || bars.len() >= TREND_BARS;
-        let drawn_limit = |bar: &Bar| bar.limit.filter(|limit| draws_all_limits || limit / FAR <= highest_bar);
+        let far = if bars.len() >= TREND_BARS { FAR_IN_TREND } else { FAR };
+        let drawn_limit =
+            |bar: &Bar| bar.limit.filter(|limit| matches!(unit, Unit::Seats) || limit / far <= highest_bar);
         let highest = bars.iter().filter_map(drawn_limit).fold(highest_bar.max(1), u64::max);
         let scale = Scale::new(highest, unit);
 

@@ -8,10 +8,13 @@ use quartermaster_types::api::Role;
 
 const DEFINITIONS: &[(&str, &str)] = &[
     ("Used", "Bytes used on that day, and their share of the total."),
-    ("Average", "Average daily usage over the previous 30 days. Days without data for this item are excluded."),
+    (
+        "Average",
+        "Average daily usage over the previous 30 days. Idle days count as zero, and days not kept are left out.",
+    ),
     ("Highest", "The highest daily usage in the previous 30 days."),
     ("Change", "Change in usage from one week earlier. Today is compared up to the same time of day."),
-    ("Used today", "Bytes that slaves reported for this license day, out of the day's quota. 1 GB is 1,024 MB."),
+    ("Used today", "Bytes of this license day after corrections, out of the day's quota. 1 GB is 1,024 MB."),
     ("Unallocated", "The part of the stack's quota that pools can still be given. A pool with the quota MAX uses it."),
     ("Day ends", "The license day ends at midnight in the cluster's time zone. Usage then resets to 0."),
     ("Days over", "Completed days in the license's warning window on which the pool exceeded its quota."),

@@ -10,6 +10,7 @@ use super::account::user::{Right, Token, User};
 use super::accounting::adjustment::Adjustment;
 use super::accounting::correction::UsageCorrected;
 use super::accounting::notice::NoticeEvent;
+use super::accounting::settlement::SettleUsage;
 use super::cluster::backup::BackupEvent;
 use super::cluster::node::{NodeAddress, Ticket};
 use super::cluster::policy::{Choice, Policy};
@@ -243,6 +244,8 @@ pub enum Event {
     AcceptanceWithdrawn { license: LicenseId },
     /// The usage of slaves was set or moved, or such corrections were removed.
     UsageCorrected(Box<UsageCorrected>),
+    /// The missing data and the overlaps of a pool were settled for a range of days.
+    UsageSettled(SettleUsage),
 }
 
 /// A usage report and its result.

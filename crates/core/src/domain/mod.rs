@@ -135,6 +135,8 @@ fn decide_command<'a>(
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
         Command::Gate(command) => gate::decide(state, actor, command),
         Command::AdjustUsage(request) => accounting::adjustment::adjust(state, request),
+        Command::UndoAdjustment(request) => accounting::adjustment::undo(state, request),
+        Command::SettleUsage(request) => accounting::settlement::settle(state, request),
         Command::CorrectUsage(request) => accounting::correction::correct(state, &actor.user, request),
         Command::ReportNotices(request) => accounting::notice::report(state, &actor.user, request),
         Command::Source(command) => source::decide(state, actor, command),
@@ -182,7 +184,10 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::DayClosed(closed) => day_closed(state, closed),
         Event::CalendarChanged { calendar } => state.calendar = *calendar,
         Event::SlaveEdited { slave, label } => slave::edited(state, slave, label),
-        Event::SlaveForgotten { slave } => slave::forgotten(state, slave),
+        Event::SlaveForgotten { slave } => {
+            accounting::silence::close(state, slave);
+            slave::forgotten(state, slave);
+        }
         Event::UserPut { name, user } => account::user_put(state, name, user),
         Event::UserBound { name, source } => account::scope::source_set(state, name, source.as_ref()),
         Event::Oidc(event) => account::oidc::evolve(state, event),
@@ -211,6 +216,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
         Event::Gate(event) => gate::evolve(state, event),
         Event::UsageAdjusted(adjustment) => accounting::adjustment::adjusted(state, adjustment),
+        Event::UsageSettled(event) => accounting::settlement::settled(state, event),
         Event::UsageCorrected(event) => accounting::correction::corrected(state, event),
         Event::Notice(event) => accounting::notice::evolve(state, event),
         Event::Source(event) => source::evolve(state, event),
@@ -236,7 +242,8 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     accounting::correction::forget_old(state);
     accounting::late_usage::forget_old(state);
     accounting::notice::forget_old(state);
-    accounting::missed_days::forget_old(state);
+    accounting::settlement::forget_old(state);
+    accounting::silence::forget_old(state);
     accounting::forgotten::forget_old(state);
     seat::day_closed(state, closed.day);
 }

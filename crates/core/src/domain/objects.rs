@@ -134,6 +134,7 @@ impl Event {
             Event::ReportCounted(report) => of_report(report),
             Event::LateUsageReported(late) => of_report(&late.report),
             Event::UsageAdjusted(adjustment) => only(Object::Pool(&adjustment.pool_name)),
+            Event::UsageSettled(settled) => settled.pool.iter().map(|pool| (Main, Object::Pool(pool))).collect(),
             Event::UsageCorrected(corrected) => of_correction(corrected),
             Event::DayClosed(closed) => {
                 smallvec![(Main, Object::Day(closed.day)), (Mentioned, Object::OverQuota(&closed.totals))]

@@ -305,8 +305,15 @@ predicates! {
         /// A report is refused if it differs from the one that was counted under its number, or if its time is days
         /// ahead, unless an agent has sent it. Each epoch keeps the bytes of its highest number.
         refuses_doubtful_reports,
-        /// An adjustment settles the days that a daily script has missed, so they can be listed as missing data.
-        tracks_missed_days,
+        /// Silence and the days that a daily script has missed can be settled, also for a range of days. An adjustment
+        /// settles only what it can account for, and a slave's figure settles its day.
+        has_settlements,
+        /// A forgotten slave leaves a record of its silent days.
+        closes_silences,
+        /// A figure that is set for a slave keeps what had been reported by then. Without any usage, it is an estimate.
+        keeps_set_figures,
+        /// Late usage is also kept by slave.
+        keeps_late_usage_by_slave,
         /// Existing content is no possible overlap with the epochs of other hosts or paths.
         compares_watch_hashes,
         /// An account that may report for a slave can withdraw the notice that this slave's reports were denied.

@@ -103,6 +103,8 @@ impl<'a> VersionedObject<'a> {
             | Command::Gate(_)
             | Command::AdjustUsage(_)
             | Command::CorrectUsage(_)
+            | Command::UndoAdjustment(_)
+            | Command::SettleUsage(_)
             | Command::ReportNotices(_)
             | Command::ReportLateUsage { .. } => None,
         }

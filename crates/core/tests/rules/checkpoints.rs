@@ -4,7 +4,8 @@
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
 use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
-use quartermaster_core::domain::accounting::missed_days;
+use quartermaster_core::domain::accounting::settlement::{self, Days};
+use quartermaster_core::domain::accounting::{late_usage, silence};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::Outcome;
@@ -12,10 +13,11 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::slave::Level;
+use quartermaster_core::domain::slave::{Level, Report};
 use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::usage::backlog::BacklogReport;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, restore, system};
 
 use crate::golden::{golden_lines, list};
@@ -133,18 +135,45 @@ fn state_under_rules_16() -> State {
     world.ledger.state
 }
 
-/// Returns a state with the bytes of an epoch's last report, and with a missed day that has been settled.
+/// Returns a state with the bytes of an epoch's last report, a settled day, a closed silence, an estimate, and late usage
+/// by slave.
 fn state_under_rules_17() -> State {
     let mut world = World::licensed_under(RULES_17, 100);
     let day = world.ledger.state.calendar.today;
-    let reports = [day.0 - 1, day.0 + 1].map(|number| report("db-1", number.into(), 20));
+    let reports =
+        [report("db-1", (day.0 - 1).into(), 20), report("db-1", (day.0 + 1).into(), 20), report("db-2", 1, 5)];
     world.run(world.admin(), Command::ReportUsage { reports: reports.into() });
+    let late = Report { time: Some(world.ledger.state.now), ..report("db-3", 1, 4) };
+    for _ in 0..5 {
+        world.now += DAY_MS;
+        world.pass();
+    }
 
     let pool = Some("auto_generated_pool_enterprise".into());
-    let estimate = AdjustUsage { day, pool, index: None, bytes: 5, reason: "estimate".into() };
-    world.run(world.admin(), Command::AdjustUsage(Box::new(estimate)));
-    assert!(missed_days::is_settled(&world.ledger.state, &"db-1".into(), day));
-    world.ledger.state
+    let usage = vec![(SlaveDay { day, slave: "db-3".into(), pool: None }, 0)];
+    for command in [
+        Command::AdjustUsage(Box::new(AdjustUsage { day, pool, index: None, bytes: 5, reason: "estimate".into() })),
+        Command::ForgetSlave { slave: "db-2".into() },
+        Command::CorrectUsage(Box::new(CorrectUsage {
+            usage,
+            set: Some(7),
+            index: None,
+            move_to: None,
+            reason: "lost".into(),
+        })),
+        Command::ReportLateUsage {
+            reports: vec![BacklogReport { report: late, day, unsent_at: None }],
+            is_from_agent: false,
+        },
+    ] {
+        let outcome = world.run(world.admin(), command);
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    }
+
+    let state = world.ledger.state;
+    assert!(settlement::open_days(&state, "db-1", Days::only(day)).is_empty());
+    assert_eq!((silence::closed(&state).count(), late_usage::of_slaves(&state, day).count()), (1, 1));
+    state
 }
 
 /// The first release's checkpoint. Earlier numbers were of builds before it.

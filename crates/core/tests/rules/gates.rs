@@ -22,6 +22,7 @@ use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::PastDemand;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::of_quota;
+use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::world::{DAY_MS, World, report};
 
 use crate::golden::golden_lines;
@@ -174,7 +175,7 @@ fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
         world.run(world.admin(), check_in("h", gate));
         world.pass();
         let today = world.ledger.state.calendar.today;
-        let past = PastDemand::new(&world.ledger.state, Period { from: today, to: today });
+        let past = PastDemand::new(&world.ledger.state, &UsageHistory::default(), Period { from: today, to: today });
         assert_eq!(of_quota(&past, "enterprise", 100).result.as_str(), expected);
     }
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use quartermaster_core::codec;
 use quartermaster_core::domain::account::oidc::OidcRefusal;
 use quartermaster_core::domain::account::user::{Right, Token, TokenKind, User};
+use quartermaster_core::domain::accounting::settlement::{Days, SettleUsage};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupEvent};
 use quartermaster_core::domain::cluster::node::{NodeAddress, Ticket};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
@@ -185,6 +186,7 @@ fn events() -> Vec<Event> {
         Event::ExpiryAccepted { license: id, acceptance: acceptance().into() },
         Event::AcceptanceWithdrawn { license: id },
         crate::accounting::sample_correction().1,
+        Event::UsageSettled(SettleUsage { days: Days { from: Day(7), to: Day(9) }, pool: Some("web".into()) }),
     ])
     .collect()
 }

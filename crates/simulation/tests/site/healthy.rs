@@ -25,6 +25,7 @@ pub(crate) fn five_weeks(site: &mut Site) {
         one_day(site, day);
         site.expect_missing(&[]);
     }
+    assert_eq!(site.final_statement()["volume_coverage"]["final"], true);
     interrupt_waiting_job(site);
 
     let state = site.cluster.state();
@@ -43,6 +44,33 @@ pub(crate) fn five_weeks(site: &mut Site) {
     restart_shipper(site);
     // With hourly scrapes, an alert that is only seen pending might have fired in between.
     site.expect_alerts("pending|firing", &[]);
+}
+
+#[test]
+fn a_spare_host_and_killed_autoscaled_ones_do_not_hold_a_bill_but_a_dead_server_does() {
+    let mut site = Site::new();
+    site.add_host("master", Input::UsageLog).start_agent();
+    site.add_host("web-server", Input::File).start_agent();
+    assert!(site.add_host("web-timer", Input::File).run_once());
+    let spare = site.add_host("web-spare", Input::File);
+    spare.settings["watch"] = json!([{"path": spare.log(0).with_extension("absent")}]);
+    spare.is_logging = false;
+    spare.start_agent();
+
+    for number in 0..3 {
+        let name = format!("web-scaled-{number}");
+        site.add_host(&name, Input::File).start_agent();
+        site.pass(4 * 24);
+        site.host(&name).shut_down();
+    }
+    site.pass(6 * 24);
+    let statement = site.final_statement();
+    assert_eq!(statement["missing_data"].as_array().map(Vec::len), Some(4), "{statement}");
+    assert_eq!(statement["volume_coverage"]["final"], true, "{statement}");
+
+    site.host("web-server").shut_down();
+    site.pass(6 * 24);
+    assert_eq!(site.final_statement()["volume_coverage"]["final"], false);
 }
 
 fn one_day(site: &mut Site, day: u32) {

@@ -146,6 +146,12 @@ impl Site {
         self.expect("status has no warning", items.is_empty(), items);
     }
 
+    /// Returns the statement of the days that no longer accept reports.
+    pub(crate) fn final_statement(&self) -> Value {
+        let last_day = self.cluster.state().calendar.oldest().back(1);
+        self.ask(&format!("GET statement?from={FIRST_DAY}&to={last_day}"), Value::Null)
+    }
+
     fn missing_data(&self) -> Vec<Value> {
         let statement = self.ask(&format!("GET statement?from={FIRST_DAY}"), Value::Null);
         statement["missing_data"].as_array().cloned().unwrap_or_default()
@@ -175,11 +181,8 @@ impl Site {
     /// Accepts the loss on each day of each gap, as `usage adjust --add 0B` does.
     pub(crate) fn settle_gaps(&self) {
         for gap in self.missing_data().iter().filter(|entry| entry["reason"] == "gap") {
-            let days = (FIRST_DAY.0..=self.cluster.state().calendar.today.0).map(|day| Day(day).to_string());
-            for day in days.filter(|day| (gap["from"].as_str()..=gap["to"].as_str()).contains(&Some(day.as_str()))) {
-                let adjustment = json!({"day": day, "pool": gap["pool"], "bytes": 0});
-                self.runtime.block_on(self.cluster.ask_with_reason("PUT usage/adjustments", adjustment, Some("lost")));
-            }
+            let request = json!({"day": gap["from"], "to": gap["to"], "pool": gap["pool"], "bytes": 0, "settle": true});
+            self.runtime.block_on(self.cluster.ask_with_reason("PUT usage/adjustments", request, Some("lost")));
         }
     }
 

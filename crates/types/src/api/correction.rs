@@ -16,9 +16,11 @@ pub struct NewCorrection {
     pub from: Date,
     /// The last license day.
     pub to: Date,
-    /// Corrects only the usage that was counted in this pool. `set_bytes` requires it if a slave was in several.
+    /// Corrects only the usage that was counted in this pool. `undo` also finds what was moved to it.
+    /// `set_bytes` requires it if a slave was in several.
     pub pool: Option<String>,
-    /// The right figure for each whole day. In a range of days, those without usage are left out.
+    /// The right figure for each whole day. A range must have the same reported figure on all of its days, or no usage
+    /// on any. For a day without usage, the figure is an estimate, which later reports replace.
     pub set_bytes: Option<u64>,
     /// The index whose total `set_bytes` corrects too.
     pub index: Option<String>,
@@ -63,7 +65,7 @@ pub struct CorrectedDay {
     pub pool: Option<String>,
     /// The pool that is billed instead, if any.
     pub moved_to: Option<String>,
-    /// The bytes that were reported.
+    /// The bytes that were reported, including late usage.
     pub reported_bytes: u64,
     /// The bytes that are billed.
     pub bytes: u64,

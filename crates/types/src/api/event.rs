@@ -120,6 +120,8 @@ events! {
     SlaveForgotten { slave: String }
     /// The usage of a day was corrected.
     UsageAdjusted { adjustment: super::UsageAdjustment }
+    /// The missing data and the overlaps of a pool were settled, without a change of its usage.
+    UsageSettled { from: Date, to: Date, pool: Option<String> }
     /// The usage of slaves was set or moved. With neither `set_bytes` nor `move_to`, their corrections were removed.
     UsageCorrected {
         days: Vec<super::ReportedDay>, set_bytes: Option<u64>, index: Option<String>, move_to: Option<String>,

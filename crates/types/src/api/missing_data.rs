@@ -29,6 +29,8 @@ string_enum! {
         Gap = "gap",
         /// A script that numbers its reports by day has skipped these days.
         Missed = "missed",
+        /// The slave was silent on these days, and has since been forgotten. The entry needs no further action.
+        Forgotten = "forgotten",
     }
 }
 
@@ -39,7 +41,7 @@ impl MissingReason {
     #[must_use]
     pub fn is_loss(self, subject: &str) -> bool {
         match self {
-            MissingReason::Silent => false,
+            MissingReason::Silent | MissingReason::Forgotten => false,
             MissingReason::Unreadable => {
                 subject != UNMATCHED_WATCHES_SUBJECT && !subject.starts_with(UNCOUNTED_SUBJECT_PREFIX)
             }
@@ -69,6 +71,12 @@ pub struct MissingData {
     pub path: Option<String>,
     /// The agent's description of the problem and its remedy; null if no agent has sent it.
     pub detail: Option<String>,
+    /// True if a statement is not final until this entry is settled.
+    #[serde(default)]
+    pub holds_final: bool,
+    /// The command that settles the entry; absent for a forgotten slave.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settle_with: Option<String>,
 }
 
 impl MissingData {
@@ -93,6 +101,7 @@ impl MissingData {
             MissingReason::Gap if self.is_loss() => format!("a part of {path} was not counted: {detail}"),
             MissingReason::Gap => format!("a part of {path} may be missing: {detail}"),
             MissingReason::Missed => "its daily reports skip these days".to_owned(),
+            MissingReason::Forgotten => "it had stopped reporting, and was then forgotten".to_owned(),
             MissingReason::Other => detail.to_owned(),
         }
     }
@@ -118,6 +127,9 @@ pub struct PossibleOverlap {
     pub day: Date,
     /// Upper limit for the bytes that were counted twice.
     pub bytes: u64,
+    /// The command that accepts the figure as it is. A statement is not final until the overlap is settled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settle_with: Option<String>,
 }
 
 /// The response to `POST /api/v1/notices`.

@@ -123,7 +123,8 @@ pub struct PeriodCoverage {
     pub days: u32,
     /// True if the period has ended and all of it is covered.
     pub complete: bool,
-    /// True if the period is complete, all of its days are final, and no adjustment is left out.
+    /// True if the period is complete, all of its days are final, no adjustment is left out, and no known loss or
+    /// overlap is open.
     #[serde(default, rename = "final")]
     pub is_final: bool,
     /// The state of every day up to today, in order.

@@ -75,6 +75,9 @@ pub struct Pool {
     /// Today's usage after adjustments, which its gate follows; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adjusted_bytes: Option<u64>,
+    /// The part of today's usage that counts against the quota; absent unless corrections of slaves have lowered it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counted_bytes: Option<u64>,
 }
 
 string_enum! {
@@ -147,6 +150,9 @@ pub struct Slave {
     pub silent: bool,
     /// The slave's latest levels.
     pub levels: BTreeMap<String, u64>,
+    /// Today's usage after corrections, which is what statements bill; absent if it equals `used_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adjusted_bytes: Option<u64>,
 }
 
 /// An active message.

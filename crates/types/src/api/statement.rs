@@ -105,7 +105,7 @@ pub struct Statement {
     /// adjustments that name no index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_adjustments: Vec<UsageAdjustment>,
-    /// The slaves that lack data in the period. They do not affect `final` or `complete`.
+    /// The slaves that lack data in the period. Those with `holds_final` keep `final` false.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_data: Vec<MissingData>,
     /// The bytes that an agent may have counted twice after it lost its state, oldest first.
@@ -213,7 +213,8 @@ pub struct StatementHolder {
     pub held_ms: u64,
     /// The share of the seat type's time, in parts per million.
     pub share_ppm: u64,
-    /// The part of the cost, if a cost was split by the time of this seat type.
+    /// The part of the cost, if a cost was split by the time of this seat type. Groups get none if a user was in several,
+    /// unless the request names those that pay.
     pub cost_cents: Option<u64>,
     /// The time for which workers were held, if `by` is `workers`. The share and the cost then follow this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -30,12 +30,15 @@ pub struct UsageHistory {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<DayRange>,
     /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
-    /// and those by slave include the corrections of slaves.
+    /// and those by slave include corrections, and late usage whose slave is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
     /// The corrections of the slave or the pool that the request names, whether or not these figures include them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub corrections: Vec<UsageAdjustment>,
+    /// The adjustments and the late usage of the pool that the request names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub adjustments: Vec<UsageAdjustment>,
 }
 
 /// Returns the sentence that explains the `unadjusted_days` of a response, unless there are none.
@@ -77,6 +80,9 @@ pub struct UsageDay {
     /// The bytes that were reported; absent unless an adjustment has changed them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reported_bytes: Option<u64>,
+    /// What statements bill in place of `bytes`; absent unless this grouping leaves out an adjustment of the day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub billed_bytes: Option<u64>,
 }
 
 /// The usage for one value of the dimension.
@@ -140,7 +146,7 @@ pub struct UsageChanges {
     /// The rows, ordered by absolute difference, largest first.
     pub rows: Vec<UsageChange>,
     /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
-    /// and those by slave include the corrections of slaves.
+    /// and those by slave include corrections, and late usage whose slave is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }
@@ -182,14 +188,20 @@ pub struct UsageTop {
     pub kept_from: Date,
     /// The top consumers, largest first.
     pub rows: Vec<UsageTopRow>,
+    /// The bytes that were reported; absent unless an adjustment has changed them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_bytes: Option<u64>,
+    /// What statements bill in place of `bytes`; absent unless this grouping leaves out an adjustment of the day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub billed_bytes: Option<u64>,
     /// The days whose adjustments or late usage these figures leave out. Figures by pool or stack include them all,
-    /// and those by slave include the corrections of slaves.
+    /// and those by slave include corrections, and late usage whose slave is known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }
 
-/// The usage for one value of the dimension on a day, compared with the previous 30 days. Days without data are
-/// ignored.
+/// The usage for one value of the dimension on a day, compared with the previous 30 days. Days without usage
+/// count as zero, and those whose figure is not kept are ignored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -212,6 +224,9 @@ pub struct UsageTopRow {
     pub peak_day: Option<Date>,
     /// Bytes used one week earlier; null if unknown.
     pub before_bytes: Option<u64>,
+    /// The bytes that were reported on the day; absent unless an adjustment has changed them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_bytes: Option<u64>,
 }
 
 /// A correction of the usage that was reported for a pool on a day.
@@ -238,6 +253,12 @@ pub struct UsageAdjustment {
     /// True if the slave's usage was moved from this pool or to it, which changes no index.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moved: bool,
+    /// That slave's label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// For late usage that was refused, the command that settles it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settle_with: Option<String>,
 }
 
 impl UsageAdjustment {
@@ -250,7 +271,7 @@ impl UsageAdjustment {
     /// Returns the reason, after the slave and the kind of correction if there is one.
     #[must_use]
     pub fn explanation(&self) -> String {
-        match &self.slave {
+        match self.label.as_ref().or(self.slave.as_ref()) {
             Some(slave) => format!("slave {slave} {}: {}", if self.moved { "moved" } else { "corrected" }, self.reason),
             None => self.reason.clone(),
         }
@@ -271,12 +292,22 @@ pub struct NewAdjustment {
     pub index: Option<String>,
     /// The bytes to add to the reported ones. A negative number subtracts, and 0 removes the adjustment.
     pub bytes: i64,
+    /// Says what 0 bytes mean. If true, the request changes no amount, and settles the pool's missing data and overlaps.
+    /// If false, it only removes the adjustment. If absent, it does both.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settle: Option<bool>,
+    /// The last day of a range that begins with `day`. This requires `settle` to be true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<Date>,
+    /// If true, the request is refused instead of replacing an adjustment of another amount.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_earlier: bool,
 }
 
 impl NewAdjustment {
     /// Creates a request that names no index.
     #[must_use]
     pub const fn new(day: Date, pool: Option<String>, bytes: i64) -> NewAdjustment {
-        NewAdjustment { day, pool, index: None, bytes }
+        NewAdjustment { day, pool, index: None, bytes, settle: None, to: None, keep_earlier: false }
     }
 }

@@ -72,7 +72,7 @@ async fn the_renewal_view_starts_at_the_first_observed_day() {
 }
 
 #[tokio::test]
-async fn a_pool_page_shows_its_entries_and_the_adjustments_that_it_leaves_out() {
+async fn a_pool_page_shows_its_entries_and_its_adjustments() {
     let desk = after_two_days().await;
     let day = stamp(BEGIN).calendar.today;
     let adjust = AdjustUsage { day, pool: Some("web".into()), index: None, bytes: -5, reason: "typo".into() };
@@ -80,11 +80,14 @@ async fn a_pool_page_shows_its_entries_and_the_adjustments_that_it_leaves_out() 
     desk.cluster.in_memory.submit(admin, None, Command::AdjustUsage(Box::new(adjust)));
 
     let page = desk.get("/ui/pool?name=web").await;
-    for text in ["web-1, web-2", "leave out the adjustments and late usage of 2026-11-22"] {
+    for text in ["web-1, web-2", "2026-11-22 (reported: 3 GB)", "Adjusted", "-5 B", "typo"] {
         page.is(200, text);
     }
     let file = desk.get("/ui/export/usage.csv?pool=web&from=2026-11-22&to=2026-11-22").await.text;
-    assert!(file.contains("\"unadjusted_days\",\"closed\"\n") && file.ends_with("\"2026-11-22\",\"true\"\n"), "{file}");
+    assert!(
+        file.contains("\"day_billed_bytes\"\n") && file.ends_with("\"2026-11-22\",\"true\",3221225467\n"),
+        "{file}"
+    );
 }
 
 #[tokio::test]
@@ -97,10 +100,40 @@ async fn the_pages_of_a_slave_and_both_pools_show_a_correction_with_its_reason()
     assert_eq!(correct(&desk.cluster, "admin", &body).await.0, 200);
     for path in [pools[0], pools[1], "/ui/slave?name=web-1", "/ui/statement"] {
         let page = desk.get(path).await;
-        page.is(200, "slave web-1 moved: ");
+        page.is(200, "Moved");
+        page.is(200, "/ui/slave?name=web-1");
         assert!(page.text.contains("typo") && !page.text.contains("<b>typo"), "{path}");
     }
     assert!(!desk.get("/ui/slave?name=web-2").await.text.contains("Corrections"));
+}
+
+#[tokio::test]
+async fn only_a_corrected_slaves_page_says_so_and_the_journal_says_how() {
+    let desk = after_two_days().await;
+    let body = request("web-1", json!({"set_bytes": 1 << 20, "move_to": "auto_generated_pool_enterprise"}));
+    assert_eq!(correct(&desk.cluster, "admin", &body).await.0, 200);
+
+    desk.get("/ui/slave?name=web-1").await.is(200, "Some days were adjusted");
+    assert!(!desk.get("/ui/slave?name=db-1").await.text.contains("adjust"));
+
+    let row =
+        "usage of web-1: set to 1 MB; moved to auto_generated_pool_enterprise; on 2026-11-22; reported 3 GB; in web";
+    desk.get("/ui/journal").await.is(200, row);
+    let record = desk.cluster.in_memory.view().state.heads.seq;
+    let page = desk.get(&format!("/ui/record?name={record}")).await;
+    assert!(page.text.contains("3 GB") && !page.text.contains("[{"), "{}", page.text);
+}
+
+#[tokio::test]
+async fn a_chart_shows_small_usage_and_a_list_says_that_a_day_is_not_kept() {
+    let desk = after_two_days().await;
+    desk.install(json!({"label": "Large", "quota": "10TB"})).await;
+    let page = desk.get("/ui/usage?from=2026-08-01&to=2026-11-23").await;
+    let heights = between(&page.text, "<rect class=\"series", ">").flat_map(|tag| between(tag, "height=\"", "%"));
+    assert!(heights.map(|height| height.parse::<f64>().unwrap()).any(|height| height > 2.0), "{}", page.text);
+
+    desk.get("/ui/pool?name=web&day=2026-11-01").await.is(200, "not kept for this day");
+    desk.get("/ui/pool?name=web&day=2026-11-23").await.is(200, "No usage was reported on this day");
 }
 
 #[tokio::test]

@@ -49,13 +49,13 @@ fn or_null(value: Option<impl ToString>) -> String {
 }
 
 /// Name, amount, share and cost of each row, largest first.
-fn charged(amounts: BTreeMap<Option<&str>, u64>, cost: u64) -> Vec<(Option<&str>, String)> {
+fn charged<K: Ord + Copy>(amounts: BTreeMap<K, u64>, cost: Option<u64>) -> Vec<(K, String)> {
     let mut rows: Vec<_> = amounts.into_iter().collect();
     rows.sort_by_key(|(name, amount)| (Reverse(*amount), *name));
     let weights: Vec<u64> = rows.iter().map(|(_, amount)| *amount).collect();
-    let (shares, costs) = (apportion(1_000_000, &weights), apportion(cost, &weights));
-    let cost = |at: usize| or_null((weights[0] > 0).then_some(costs[at]));
-    let line = |(at, (name, amount))| (name, format!("{} {amount} {} {}", or_null(name), shares[at], cost(at)));
+    let (shares, costs) = (apportion(1_000_000, &weights), apportion(cost.unwrap_or(0), &weights));
+    let cost = |at: usize| or_null(cost.and((weights[0] > 0).then_some(costs[at])));
+    let line = |(at, (name, amount))| (name, format!("{amount} {} {}", shares[at], cost(at)));
     rows.into_iter().enumerate().map(line).collect()
 }
 
@@ -132,36 +132,38 @@ impl Figures<'_> {
         measured.map(bounds).collect()
     }
 
-    /// First day, number of days and completeness: for volume, then for seats.
-    pub(super) fn coverage(&self) -> Vec<String> {
+    /// First day, number of days and completeness: for volume, then for seats. An open loss concerns only the volume.
+    pub(super) fn coverage(&self, has_open_loss: bool) -> Vec<String> {
         let seat_days: Vec<usize> = self.seat_days().iter().map(|(day, ..)| *day).collect();
-        let line = |(days, states): (Vec<usize>, Vec<&str>)| {
+        let line = |((days, is_open), states): ((Vec<usize>, bool), Vec<&str>)| {
             let is_complete = !states.contains(&"unknown") && self.to < self.model.today() as i64;
-            let is_final = is_complete && !states.contains(&"provisional");
+            let is_final = is_complete && !is_open && !states.contains(&"provisional");
             let first = days.first().map(|day| self.model.days[*day].date);
             format!("{} {} {is_complete} {is_final}", or_null(first), days.len())
         };
-        [self.volume_days(), seat_days].into_iter().zip(self.states()).map(line).collect()
+        [(self.volume_days(), has_open_loss), (seat_days, false)].into_iter().zip(self.states()).map(line).collect()
     }
 
     pub(super) fn pools(&self, cost: u64) -> Vec<String> {
         let (model, days) = (self.model, self.volume_days());
-        let name_of = |pool: Option<usize>| pool.map(|pool| model.pools[pool].name.as_str());
-        let used = |day: usize, name: Option<&str>| self.adjusted(day, |pool| name_of(pool) == name);
-        let reported = |name: Option<&str>| {
-            days.iter().map(|day| model.days[*day].used(|_, pool| name_of(pool) == name)).sum::<u64>()
-        };
-        let exists = |name: Option<&str>| model.existing().any(|(pool, _)| name_of(Some(pool)) == name);
-        let names = (0..model.pools.len()).map(Some).chain([None]).map(name_of);
-        let mut sums: BTreeMap<_, u64> =
-            names.map(|name| (name, days.iter().map(|day| used(*day, name)).sum())).collect();
-        sums.retain(|name, sum| *sum > 0 || reported(*name) > 0 || exists(*name));
-        let rows = charged(sums, cost).into_iter().map(|(name, line)| {
-            let peak = days.iter().filter(|day| used(**day, name) > 0).min_by_key(|day| Reverse(used(**day, name)));
-            let named = || (0..model.pools.len()).filter(|pool| name_of(Some(*pool)) == name);
-            let over = days.iter().filter(|day| named().any(|pool| model.is_over(**day, pool))).count();
-            let (date, bytes) = (peak.map(|day| model.days[*day].date), peak.map_or(0, |day| used(*day, name)));
-            format!("{line} {} {bytes} {over} {} {}", or_null(date), name.is_some() && !exists(name), reported(name))
+        // The deleted pools of a name share a row, which is not that of an existing pool.
+        type Row<'a> = Option<(&'a str, bool)>;
+        let row_of =
+            |pool: Option<usize>| pool.map(|pool| (model.pools[pool].name.as_str(), model.pools[pool].deleted));
+        let used = |day: usize, row: Row<'_>| self.adjusted(day, |pool| row_of(pool) == row);
+        let reported =
+            |row: Row<'_>| days.iter().map(|day| model.days[*day].used(|_, pool| row_of(pool) == row)).sum::<u64>();
+        let all = (0..model.pools.len()).map(Some).chain([None]).map(row_of);
+        let mut sums: BTreeMap<_, u64> = all.map(|row| (row, days.iter().map(|day| used(*day, row)).sum())).collect();
+        sums.retain(|row, sum| *sum > 0 || reported(*row) > 0 || matches!(row, Some((_, false))));
+
+        let rows = charged(sums, Some(cost)).into_iter().map(|(row, line)| {
+            let peak = days.iter().filter(|day| used(**day, row) > 0).min_by_key(|day| Reverse(used(**day, row)));
+            let pools = || (0..model.pools.len()).filter(|pool| row_of(Some(*pool)) == row);
+            let over = days.iter().filter(|day| pools().any(|pool| model.is_over(**day, pool))).count();
+            let (date, bytes) = (peak.map(|day| model.days[*day].date), peak.map_or(0, |day| used(*day, row)));
+            let (name, is_deleted) = (or_null(row.map(|(name, _)| name)), matches!(row, Some((_, true))));
+            format!("{name} {line} {} {bytes} {over} {is_deleted} {}", or_null(date), reported(row))
         });
         rows.collect()
     }
@@ -184,6 +186,8 @@ impl Figures<'_> {
                 *users.entry(Some(user)).or_insert(0) += ms;
             }
         }
+        // Unless the paying groups are named, nobody can tell which of several groups is a team.
+        let groups_pay = !paying.is_empty() || memberships.keys().all(|names| names.len() < 2);
         for (mut names, ms) in memberships {
             names.retain(|name| paying.is_empty() || paying.contains(name));
             let names: Vec<Option<&str>> =
@@ -193,7 +197,9 @@ impl Figures<'_> {
                 *groups.entry(name).or_insert(0) += ms / count + u64::from(nth < ms % count);
             }
         }
-        [users, groups].map(|sums| charged(sums, cost).into_iter().map(|(_, line)| line).collect())
+        [(users, Some(cost)), (groups, groups_pay.then_some(cost))].map(|(sums, cost)| {
+            charged(sums, cost).into_iter().map(|(name, line)| format!("{} {line}", or_null(name))).collect()
+        })
     }
 
     /// The seat type's summary, and its levels.

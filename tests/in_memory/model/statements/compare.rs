@@ -88,11 +88,17 @@ impl Run {
         days.retain(|day| first.as_ref().is_some_and(|first| day >= first) && day.split(' ').nth(1) != Some("0"));
         let [worker_users, worker_groups] = figures.holders(cost, true, &paying);
         let worker = "name worker_ms share_ppm cost_cents";
+        let has_open_loss =
+            renewals["missing_data"].as_array().into_iter().flatten().any(|it| it["holds_final"] == true);
         let checks = [
             ("states", coverage.map(states).to_vec(), figures.states().map(|days| days.join(" ")).to_vec()),
             ("users by workers", lines(&workers["users"], worker, ""), worker_users),
             ("paying groups", lines(&workers["groups"], worker, ""), worker_groups),
-            ("coverage", coverage.map(|it| line(it, "from days complete final", "")).to_vec(), figures.coverage()),
+            (
+                "coverage",
+                coverage.map(|it| line(it, "from days complete final", "")).to_vec(),
+                figures.coverage(has_open_loss),
+            ),
             ("pools", pools(&volume), figures.pools(cost)),
             ("users", lines(&holders["users"], holder, ""), users),
             ("groups", lines(&holders["groups"], holder, ""), groups),

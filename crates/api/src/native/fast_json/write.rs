@@ -85,7 +85,11 @@ fn slave(out: &mut JsonWriter<'_>, slave: &QuickSlave) -> Option<()> {
         last_report,
         silent,
         levels,
-    } = slave;
+        adjusted_bytes: None,
+    } = slave
+    else {
+        return None;
+    };
 
     out.text("{\"slave\":", id)?;
     out.text(",\"label\":", label)?;
@@ -250,6 +254,7 @@ mod tests {
             last_report: "2026-12-18T18:31:13.644Z".to_owned(),
             silent: true,
             levels: BTreeMap::new(),
+            adjusted_bytes: None,
         };
         let full = QuickSlave {
             warning_count: 2,

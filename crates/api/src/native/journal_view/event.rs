@@ -3,6 +3,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use quartermaster_core::domain::account::user::{Token, User};
+use quartermaster_core::domain::accounting::settlement::SettleUsage;
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::{DayTotals, DayUse, Event, ReportCounted};
 use quartermaster_core::domain::license::{License, Term};
@@ -88,6 +89,9 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::SlaveEdited { slave, label } => ApiEvent::SlaveEdited { slave: slave.into(), label: label.into() },
         Event::SlaveForgotten { slave } => ApiEvent::SlaveForgotten { slave: slave.into() },
         Event::UsageAdjusted(adjusted) => ApiEvent::UsageAdjusted { adjustment: usage_adjustment(&adjusted) },
+        Event::UsageSettled(SettleUsage { days, pool }) => {
+            ApiEvent::UsageSettled { from: days.from.into(), to: days.to.into(), pool: pool.map(Into::into) }
+        }
         Event::UsageCorrected(corrected) => super::correction::event(*corrected, state),
         Event::Gate(event) => gate::event(*event, state),
         Event::Notice(event) => super::notice::event(*event),

@@ -28,6 +28,8 @@ pub struct QuickSlave {
     pub last_report: String,
     pub silent: bool,
     pub levels: BTreeMap<Name, u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub adjusted_bytes: Option<u64>,
 }
 
 /// Serializes pairs as an object.

@@ -4,41 +4,46 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_core::domain::accounting::adjustment::Adjustment;
+use quartermaster_core::domain::accounting::adjustment::{Adjustment, Target};
 use quartermaster_core::domain::accounting::correction::Effect;
 use quartermaster_core::domain::accounting::late_usage::{CountedUsage, RefusedUsage};
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::slave::label;
+use quartermaster_presentation::health::option;
 
 use super::pool::pool_name;
 use super::usage;
 use crate::native::schema::UsageAdjustment;
 
-pub(in crate::native) fn usage_adjustment(adjustment: &Adjustment) -> UsageAdjustment {
-    let Adjustment { target, pool_name, bytes, reason } = adjustment;
+fn change(target: &Target, pool: Option<String>, bytes: i64, reason: &str) -> UsageAdjustment {
     UsageAdjustment {
         day: target.day.into(),
-        pool: target.pool.is_some().then(|| pool_name.to_string()),
+        pool,
         index: target.index.as_ref().map(ToString::to_string),
-        bytes: *bytes,
-        reason: reason.to_string(),
+        bytes,
+        reason: reason.to_owned(),
         late: false,
         slave: None,
         moved: false,
+        label: None,
+        settle_with: None,
     }
 }
 
-pub(in crate::native) fn correction(state: &State, effect: Effect<'_>) -> UsageAdjustment {
-    let Effect { target, slave, bytes, is_move, author } = effect;
+pub(in crate::native) fn usage_adjustment(adjustment: &Adjustment) -> UsageAdjustment {
+    let Adjustment { target, pool_name, bytes, reason } = adjustment;
+    change(target, target.pool.is_some().then(|| pool_name.to_string()), *bytes, reason)
+}
+
+pub(in crate::native) fn correction(state: &State, effect: &Effect<'_>) -> UsageAdjustment {
+    let Effect { target, slave, bytes, counted: _, is_move, author } = effect;
     UsageAdjustment {
-        day: target.day.into(),
-        pool: name_of(state, target.pool),
-        index: target.index.map(Into::into),
-        bytes,
-        reason: author.reason.to_string(),
-        late: false,
         slave: Some(slave.to_string()),
-        moved: is_move,
+        moved: *is_move,
+        label: Some(label(state, slave)).filter(|label| *label != slave.as_str()).map(str::to_owned),
+        ..change(target, name_of(state, target.pool), *bytes, &author.reason)
     }
 }
 
@@ -47,16 +52,7 @@ pub(in crate::native) fn name_of(state: &State, pool: Option<PoolUid>) -> Option
 }
 
 pub(in crate::native) fn counted_usage(state: &State, late: &CountedUsage) -> UsageAdjustment {
-    UsageAdjustment {
-        day: late.target.day.into(),
-        pool: name_of(state, late.target.pool),
-        index: late.target.index.as_ref().map(ToString::to_string),
-        bytes: late.bytes,
-        reason: "late usage".to_owned(),
-        late: true,
-        slave: None,
-        moved: false,
-    }
+    UsageAdjustment { late: true, ..change(&late.target, name_of(state, late.target.pool), late.bytes, "late usage") }
 }
 
 /// Sums refused reports by day, pool, slave and reason.
@@ -76,15 +72,25 @@ pub(in crate::native) fn refused_usage<'a>(
         *sum = sum.saturating_add(refused.bytes);
     }
 
-    let rows = sums.into_iter().map(|((day, pool, reason), bytes)| UsageAdjustment {
-        day: day.into(),
-        pool: name_of(state, pool),
-        index: None,
-        bytes: i64::try_from(bytes).unwrap_or(i64::MAX),
-        reason,
-        late: true,
-        slave: None,
-        moved: false,
+    let rows = sums.into_iter().map(|((day, pool, reason), bytes)| {
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
+        UsageAdjustment {
+            late: true,
+            settle_with: Some(settle_command(state, pool, Days::only(day))),
+            ..change(&Target { day, pool, index: None }, name_of(state, pool), bytes, &reason)
+        }
     });
     rows.collect()
+}
+
+/// Returns the command that settles a pool's days. Until the upgrade is finalized, it can take only the first of them.
+pub(in crate::native) fn settle_command(state: &State, pool: Option<PoolUid>, Days { from, to }: Days) -> String {
+    let is_range = from < to && state.rules.has_settlements();
+    let days = if is_range { format!("--from {from} --to {to}") } else { format!("--day {from}") };
+    format!("quartermaster usage adjust {days} {} --add 0B --reason TEXT", pool_option(name_of(state, pool).as_deref()))
+}
+
+/// Returns the option of `usage adjust` that selects a pool, or the slaves without one.
+pub(in crate::native) fn pool_option(name: Option<&str>) -> String {
+    name.map_or_else(|| "--no-pool".to_owned(), |name| option("--pool", name))
 }

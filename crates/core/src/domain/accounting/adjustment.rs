@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::settlement::{self, Days, SettleUsage, Sort};
 use super::volume::{self, Volume};
-use super::{Accounting, MAX_DAYS, figure, late_usage, missed_days, notice};
+use super::{Accounting, MAX_DAYS, figure};
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
@@ -71,7 +72,21 @@ pub fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> impl Iterator<
     starting_at(state, day, pool).take_while(move |one| one.target.day == day && one.target.pool == pool)
 }
 
+/// Decides an adjustment. One of 0 bytes also settles every entry of its pool and day.
 pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<Vec<Event>, Refusal> {
+    let mut events = replace(state, request)?;
+    if request.bytes == 0 && state.rules.has_settlements() {
+        events.push(Event::UsageSettled(SettleUsage { days: Days::only(request.day), pool: request.pool.clone() }));
+    }
+    Ok(events)
+}
+
+/// Decides the removal of an adjustment, which settles nothing.
+pub(in crate::domain) fn undo(state: &State, request: &AdjustUsage) -> Result<Vec<Event>, Refusal> {
+    replace(state, &AdjustUsage { bytes: 0, ..request.clone() })
+}
+
+fn replace(state: &State, request: &AdjustUsage) -> Result<Vec<Event>, Refusal> {
     let AdjustUsage { day, pool: name, index, bytes, reason } = request.clone();
     if !state.rules.has_adjustments() {
         return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_9 });
@@ -116,16 +131,24 @@ fn find_pool(state: &State, name: &Name, day: Day, reported: &Volume) -> Result<
 }
 
 pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment>) {
-    // An operator has now dealt with this pool and day, so refused reports and agents' notices of missing data no
-    // longer make it count as incomplete.
-    late_usage::settle(state, adjustment.target.day, adjustment.target.pool);
-    notice::settle(state, adjustment.target.day, adjustment.target.pool);
-    missed_days::settle(state, adjustment.target.day, adjustment.target.pool);
-
-    if adjustment.bytes == 0 {
-        state.accounting.adjustments.remove(&adjustment.target);
-    } else {
+    let Target { day, pool, .. } = adjustment.target;
+    let old = state.accounting.adjustments.remove(&adjustment.target);
+    if adjustment.bytes != 0 {
         state.accounting.adjustments.insert(adjustment.target.clone(), Arc::clone(adjustment));
+    }
+
+    if !state.rules.has_settlements() {
+        return settlement::mark_pools(state, &[pool], Days::only(day), Sort::All, true);
+    }
+    // Added bytes can account for missing data, and subtracted ones for an overlap.
+    let sort_of = |one: &Adjustment| if one.bytes > 0 { Sort::Missing } else { Sort::Overlap };
+    if let Some(sort) = old.as_deref().map(sort_of)
+        && of_pool(state, day, pool).all(|other| sort_of(other) != sort)
+    {
+        settlement::mark_pools(state, &[pool], Days::only(day), sort, false);
+    }
+    if adjustment.bytes != 0 {
+        settlement::mark_pools(state, &[pool], Days::only(day), sort_of(adjustment), true);
     }
 }
 

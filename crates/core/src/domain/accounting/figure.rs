@@ -10,6 +10,7 @@
 //! | late usage | no | no | yes |
 //! | the adjustment of a pool | no | no | yes |
 //! | a figure that is set for a slave | no | if the net sum is negative | yes |
+//! | an estimate for a slave | no | no | what reports have not replaced |
 //! | the move of a slave's day | no | no | yes |
 //!
 //! | figure | views |
@@ -20,9 +21,10 @@
 
 use super::adjustment::{self, Target};
 use super::volume::Volume;
-use super::withdrawal::Meter;
+use super::withdrawal::{self, Meter};
 use super::{correction, late_usage};
 use crate::domain::event::DayUse;
+use crate::domain::name::SlaveId;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
@@ -46,6 +48,16 @@ pub fn counted(state: &State, day: Day, meter: &Meter, reported: DayUse) -> DayU
     DayUse { used_bytes: reported.used_bytes.saturating_add_signed(removed), ..reported }
 }
 
+/// Returns true if a day whose reported usage exceeds its quota is within it as [`counted`].
+#[must_use]
+pub fn is_excused(state: &State, day: Day, meter: Meter) -> bool {
+    if day != state.calendar.today {
+        return withdrawal::is_withdrawn(state, day, meter);
+    }
+    correction::amended(state, day, &meter) < 0
+        && meter.usage_in(&day::totals(state)).is_some_and(|reported| !counted(state, day, &meter, reported).is_over())
+}
+
 /// Returns the billed volume of a day, given the reported one.
 #[must_use]
 pub fn billed(state: &State, day: Day, reported: Volume) -> Volume {
@@ -57,6 +69,13 @@ pub fn billed(state: &State, day: Day, reported: Volume) -> Volume {
 pub fn billed_to_pool(state: &State, day: Day, pool: Option<PoolUid>, reported: u64) -> u64 {
     let late = late_usage::of_pool(state, day, pool);
     reported.saturating_add(late).saturating_add_signed(manual_change(state, day, pool))
+}
+
+/// Returns the bytes of a slave's day after its corrections, in all pools, given the reported ones.
+#[must_use]
+pub fn billed_to_slave(state: &State, day: Day, slave: &SlaveId, reported: u64) -> u64 {
+    let amendments = correction::of_slave(state, day, slave).filter_map(|one| one.set.as_ref());
+    amendments.map(|set| set.bytes).fold(reported, u64::saturating_add_signed)
 }
 
 /// Returns the sum of a pool's adjustments and corrections on a day.
@@ -79,6 +98,14 @@ pub fn pool_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (
 /// Returns the [`changes`] by corrections.
 pub fn slave_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {
     correction::effects(state, from, to).map(|effect| (effect.target, effect.bytes))
+}
+
+/// Returns the [`changes`] of a day whose slave is known: some of its late usage, and then its corrections.
+pub fn changes_by_slave(state: &State, day: Day) -> impl Iterator<Item = (&SlaveId, Target, i64)> {
+    let late = late_usage::of_slaves(state, day).map(move |(usage, bytes)| {
+        (&usage.slave, Target { day, pool: usage.pool, index: None }, i64::try_from(bytes).unwrap_or(i64::MAX))
+    });
+    late.chain(correction::effects(state, day, day).map(|effect| (effect.slave, effect.target, effect.bytes)))
 }
 
 pub(super) fn late_changes(state: &State, from: Day, to: Day) -> impl Iterator<Item = (Target, i64)> {

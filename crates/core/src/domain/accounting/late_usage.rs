@@ -1,15 +1,19 @@
 //! Stores late usage (since rules version 10).
 //!
-//! It is summed by day, pool and index. The memory for each entry is charged to the account that sent it. A report's
+//! It is summed by day, pool and index, and within the retention period also by slave. The memory for each entry is charged to the account that sent it. A report's
 //! *fingerprint* is a hash of its slave, time and rows.
 //!
 //! Like an [adjustment](super::adjustment), late usage is stored beside the reported totals, but it accumulates. A
-//! refused report is kept until it is counted or an operator adjusts its pool and day, so that the day does not look
+//! refused report is kept until it is counted or an operator settles it, so that the day does not look
 //! complete.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::adjustment::Target;
+use super::correction::SlaveDay;
+use super::settlement::Days;
 use super::volume;
 use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::pool::PoolUid;
@@ -17,6 +21,7 @@ use crate::domain::slave::{ReportRefusal, ReportStatus};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, WrongDays};
 use crate::domain::usage::backlog::LateUsageReported;
+use crate::domain::usage::day::first_kept;
 
 /// Maximum size of an account's entries, which is enough for about 200,000 combinations of day, pool and index. Further
 /// usage is still counted, but for [`OTHER_INDEX`].
@@ -24,6 +29,8 @@ pub const MAX_STORED_BYTES: usize = 16 << 20;
 /// The size of an account's entries from which further refusals share one placeholder entry for each day. This leaves
 /// room for counted usage.
 const MAX_STORED_BYTES_FOR_REFUSALS: usize = MAX_STORED_BYTES / 2;
+/// Maximum number of sums by slave, such as a month of 10,000 slaves. Further usage is only known by pool.
+const MAX_SLAVE_DAYS: usize = 350_000;
 /// The size that an entry is charged in addition to its names.
 const ENTRY_BYTES: usize = 64;
 /// The index that stands for those which were not stored individually.
@@ -78,12 +85,15 @@ impl RefusedUsage {
 pub(in crate::domain) enum Entry {
     Counted(CountedUsage),
     Refused(RefusedUsage),
+    OfSlave(SlaveDay, u64),
 }
 
 /// The late usage of the days that are kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::domain) struct LateUsage {
     counted: Map<Target, CountedUsage>,
+    /// The part of `counted` whose slave is known. It is empty before rules version 17.
+    by_slave: Map<SlaveDay, u64>,
     /// Refusals by day and fingerprint, so that a repeated report has only one entry.
     refused: Map<(Day, u64), RefusedUsage>,
     /// The size of each account's entries.
@@ -93,14 +103,21 @@ pub(in crate::domain) struct LateUsage {
 impl LateUsage {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
         // The ignored field is rebuilt.
-        let LateUsage { counted, refused, stored_bytes: _ } = self;
-        counted.values().cloned().map(Entry::Counted).chain(refused.values().cloned().map(Entry::Refused))
+        let LateUsage { counted, by_slave, refused, stored_bytes: _ } = self;
+        let by_slave = by_slave.iter().map(|(usage, bytes)| Entry::OfSlave(usage.clone(), *bytes));
+        counted
+            .values()
+            .cloned()
+            .map(Entry::Counted)
+            .chain(refused.values().cloned().map(Entry::Refused))
+            .chain(by_slave)
     }
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
         match entry {
             Entry::Counted(counted) => self.add(counted),
             Entry::Refused(refused) => self.add_refusal(refused),
+            Entry::OfSlave(usage, bytes) => self.add_to_slave(usage, bytes),
         }
     }
 
@@ -110,6 +127,9 @@ impl LateUsage {
         for (_, mut counted) in old.counted {
             counted.target.day = wrong.right_date(counted.target.day);
             self.add(counted);
+        }
+        for (usage, bytes) in old.by_slave {
+            self.add_to_slave(SlaveDay { day: wrong.right_date(usage.day), ..usage }, bytes);
         }
         for (_, mut refused) in old.refused {
             refused.day = wrong.right_date(refused.day);
@@ -130,6 +150,13 @@ impl LateUsage {
 
         *self.stored_bytes.entry(counted.account.clone()).or_default() += counted.size();
         self.counted.insert(counted.target.clone(), counted);
+    }
+
+    fn add_to_slave(&mut self, usage: SlaveDay, bytes: u64) {
+        if bytes > 0 && (self.by_slave.len() < MAX_SLAVE_DAYS || self.by_slave.contains_key(&usage)) {
+            let sum = self.by_slave.entry(usage).or_default();
+            *sum = sum.saturating_add(bytes);
+        }
     }
 
     fn add_refusal(&mut self, refused: RefusedUsage) {
@@ -213,6 +240,31 @@ pub fn of_pool(state: &State, day: Day, pool: Option<PoolUid>) -> u64 {
     of_pool.map(|(_, counted)| counted.bytes.unsigned_abs()).fold(0, u64::saturating_add)
 }
 
+/// Returns the late usage of a day whose slave is known.
+pub fn of_slaves(state: &State, day: Day) -> impl Iterator<Item = (&SlaveDay, u64)> {
+    let later = state.accounting.late_usage.by_slave.range(SlaveDay { day, slave: SlaveId::default(), pool: None }..);
+    later.take_while(move |(usage, _)| usage.day == day).map(|(usage, bytes)| (usage, *bytes))
+}
+
+/// Returns a slave's known late usage.
+#[must_use]
+pub fn of_slave(state: &State, usage: &SlaveDay) -> u64 {
+    state.accounting.late_usage.by_slave.get(usage).copied().unwrap_or(0)
+}
+
+/// Returns the pools that have late usage of unknown slaves on a day.
+#[must_use]
+pub fn pools_without_slaves(state: &State, day: Day) -> BTreeSet<Option<PoolUid>> {
+    let mut rests: BTreeMap<Option<PoolUid>, i128> = BTreeMap::new();
+    for late in counted(state, day, day) {
+        *rests.entry(late.target.pool).or_default() += i128::from(late.bytes);
+    }
+    for (usage, bytes) in of_slaves(state, day) {
+        *rests.entry(usage.pool).or_default() -= i128::from(bytes);
+    }
+    rests.into_iter().filter(|(_, rest)| *rest > 0).map(|(pool, _)| pool).collect()
+}
+
 /// Returns the refused reports of a range of days, in the order of the days.
 pub fn refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &RefusedUsage> {
     let later = state.accounting.late_usage.refused.range((from, 0_u64)..);
@@ -228,7 +280,14 @@ pub fn has_refusal(state: &State, day: Day) -> bool {
 pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) {
     let now = state.now;
     match &event.report.status {
-        ReportStatus::Late(_) => state.accounting.late_usage.count(event, now),
+        ReportStatus::Late(_) => {
+            let usage = SlaveDay { day: event.day, slave: event.report.slave.clone(), pool: event.report.pool };
+            state.accounting.late_usage.count(event, now);
+            super::earlier_day_reported(state, usage.day, &usage.slave, usage.pool, event.report.bytes);
+            if state.rules.keeps_late_usage_by_slave() && usage.day >= first_kept(state) {
+                state.accounting.late_usage.add_to_slave(usage, event.report.bytes);
+            }
+        }
         // A refusal marks its day as incomplete, which is pointless for a day whose totals are no longer stored.
         ReportStatus::Refused(reason) if event.day >= volume::first_day(state) => {
             state.accounting.late_usage.refuse(event, reason, now);
@@ -237,20 +296,24 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
     }
 }
 
-/// Drops the refusals of a pool on a day. This happens when an operator adjusts them. Otherwise, one refused report
-/// would leave the day incomplete forever.
-pub(super) fn settle(state: &mut State, day: Day, pool: Option<PoolUid>) {
-    let of_pool = refused(state, day, day).filter(|refused| refused.pool == pool);
-    let fingerprints: Vec<u64> = of_pool.map(|refused| refused.fingerprint).collect();
-    for fingerprint in fingerprints {
-        state.accounting.late_usage.remove_refusal((day, fingerprint));
+/// Drops some refusals, which an operator has settled. Otherwise, one refused report would leave its day incomplete
+/// forever.
+pub(super) fn settle(state: &mut State, days: Days, is_settled: impl Fn(&RefusedUsage) -> bool) {
+    let settled = refused(state, days.from, days.to).filter(|refused| is_settled(refused));
+    let keys: Vec<(Day, u64)> = settled.map(|refused| (refused.day, refused.fingerprint)).collect();
+    for key in keys {
+        state.accounting.late_usage.remove_refusal(key);
     }
 }
 
 /// Drops the entries of days that have left the archive.
 pub(in crate::domain) fn forget_old(state: &mut State) {
     let first = volume::first_day(state);
+    let first_by_slave = first_kept(state).max(first);
     let late = &mut state.accounting.late_usage;
+    while late.by_slave.get_min().is_some_and(|(usage, _)| usage.day < first_by_slave) {
+        late.by_slave = late.by_slave.without_min().1;
+    }
     while let Some((target, counted)) = late.counted.get_min().filter(|(target, _)| target.day < first).cloned() {
         late.counted.remove(&target);
         late.refund(&counted.account, counted.size());

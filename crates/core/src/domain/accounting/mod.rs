@@ -6,8 +6,7 @@
 //!
 //! An operator changes a pool's usage of a day with an *adjustment*, and a slave's with a *correction*, which can also
 //! withdraw a warning. In a *notice*, an agent says that a slave's usage may be wrong: incomplete, counted twice, or
-//! counted under the wrong name. An adjustment *settles* the missing data and the refused late usage of its day and
-//! pool, which means that the operator has accounted for them.
+//! counted under the wrong name. An operator *settles* such a doubt by accounting for it.
 
 pub mod adjustment;
 pub mod correction;
@@ -17,26 +16,31 @@ pub(super) mod forgotten;
 pub mod late_usage;
 pub(super) mod legacy;
 pub mod lost;
-pub mod missed_days;
 pub mod notice;
 pub mod seats;
+pub mod settlement;
+pub mod silence;
 pub mod volume;
 pub mod withdrawal;
 
 use std::sync::Arc;
 
 use adjustment::{Adjustment, Target};
-use correction::{Correction, Corrections};
+use correction::{Basis, Correction, Corrections, estimate};
 use demand::{DayDemand, OpenDemand};
 use forgotten::DiscardedSequences;
 use late_usage::LateUsage;
 use notice::Notices;
 use seats::{OpenDay, SeatTime, Unit};
 use serde::{Deserialize, Serialize};
+use settlement::Days;
+use silence::ClosedSilence;
 use volume::Volume;
 use withdrawal::{Meter, Withdrawal};
 
-use super::name::{Map, Set, SlaveId};
+use super::name::{Map, SlaveId};
+use super::pool::PoolUid;
+use super::state::State;
 use super::time::{Day, Moment, WrongDays};
 
 /// Maximum number of days in an archive.
@@ -77,8 +81,10 @@ pub struct Accounting {
     /// The final days that a correction has changed, each with the time of the latest change.
     revised_days: Map<Day, Moment>,
 
-    /// The missed days of slaves that an operator has settled. This is empty before rules version 17.
-    settled_days: Set<(Day, SlaveId)>,
+    // These are empty before rules version 17.
+    /// The silent or missed days that an operator has settled.
+    settled_days: Map<SlaveId, Vec<Days>>,
+    closed_silences: Map<SlaveId, Vec<ClosedSilence>>,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -98,7 +104,9 @@ pub(super) enum Part {
     Correction(Arc<Correction>),
     Withdrawal(Arc<Withdrawal>),
     RevisedDay(Day, Moment),
-    SettledDay(Day, SlaveId),
+    SettledDays(SlaveId, Vec<Days>),
+    ClosedSilences(SlaveId, Vec<ClosedSilence>),
+    CorrectionWithBasis(Arc<Correction>, Basis),
 }
 
 impl Accounting {
@@ -121,6 +129,7 @@ impl Accounting {
             withdrawals,
             revised_days,
             settled_days,
+            closed_silences,
         } = self;
 
         let [open_seats, open_workers] = open.clone();
@@ -137,10 +146,14 @@ impl Accounting {
             .chain(restored_at.map(Part::RestoredAt))
             .chain(adjustments.values().cloned().map(Part::Adjustment))
             .chain(forgotten)
-            .chain(corrections.stored().map(Part::Correction))
+            .chain(corrections.stored().map(|(correction, basis)| match basis {
+                Some(basis) => Part::CorrectionWithBasis(correction, basis),
+                None => Part::Correction(correction),
+            }))
             .chain(withdrawals.values().cloned().map(Part::Withdrawal))
             .chain(revised_days.iter().map(|(day, at)| Part::RevisedDay(*day, *at)))
-            .chain(settled_days.iter().map(|(day, slave)| Part::SettledDay(*day, slave.clone())));
+            .chain(settled_days.iter().map(|(slave, days)| Part::SettledDays(slave.clone(), days.clone())))
+            .chain(closed_silences.iter().map(|(slave, all)| Part::ClosedSilences(slave.clone(), all.clone())));
         (parts, late_usage, notices)
     }
 
@@ -157,10 +170,12 @@ impl Accounting {
             Part::RestoredAt(at) => self.restored_at = Some(at),
             Part::Adjustment(adjustment) => _ = self.adjustments.insert(adjustment.target.clone(), adjustment),
             Part::Forgotten(forgotten) => self.forgotten = forgotten,
-            Part::Correction(correction) => self.corrections.insert(correction),
+            Part::Correction(correction) => self.corrections.load(correction, None),
+            Part::CorrectionWithBasis(correction, basis) => self.corrections.load(correction, Some(basis)),
             Part::Withdrawal(entry) => _ = self.withdrawals.insert((entry.day, entry.meter.clone()), entry),
             Part::RevisedDay(day, at) => _ = self.revised_days.insert(day, at),
-            Part::SettledDay(day, slave) => _ = self.settled_days.insert((day, slave)),
+            Part::SettledDays(slave, days) => _ = self.settled_days.insert(slave, days),
+            Part::ClosedSilences(slave, all) => _ = self.closed_silences.insert(slave, all),
         }
     }
 
@@ -180,6 +195,35 @@ impl Accounting {
         self.notices.redate(wrong);
         adjustment::redate(self, wrong);
         correction::redate(self, wrong);
+        edit_by_slave(&mut self.settled_days, |days| days.redate(wrong));
+        edit_by_slave(&mut self.closed_silences, |closed| closed.days.redate(wrong));
+    }
+}
+
+/// Applies a counted report for an earlier day to what had been assumed about that day.
+pub(super) fn earlier_day_reported(state: &mut State, day: Day, slave: &str, pool: Option<PoolUid>, bytes: u64) {
+    silence::reported(state, slave, day);
+    if estimate::exist_on(state, day) {
+        estimate::reported(state, day, slave, pool, bytes);
+    }
+}
+
+fn edit_by_slave<T: Clone>(all: &mut Map<SlaveId, Vec<T>>, edit: impl Fn(&mut T)) {
+    for (slave, mut items) in all.clone() {
+        items.iter_mut().for_each(&edit);
+        all.insert(slave, items);
+    }
+}
+
+/// Keeps some items, and only the slaves that still have any.
+fn retain_by_slave<T: Clone>(all: &mut Map<SlaveId, Vec<T>>, keep: impl Fn(&T) -> bool) {
+    for (slave, items) in all.clone().iter().filter(|(_, items)| !items.iter().all(&keep)) {
+        let kept: Vec<T> = items.iter().filter(|item| keep(item)).cloned().collect();
+        if kept.is_empty() {
+            all.remove(slave);
+        } else {
+            all.insert(slave.clone(), kept);
+        }
     }
 }
 

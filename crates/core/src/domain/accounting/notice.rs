@@ -2,7 +2,7 @@
 //! casts doubt on a range of days, until an operator settles them.
 //!
 //! An agent can send a notice any number of times, and each version replaces the previous one. The days that an operator
-//! has settled with an [adjustment] are carried over, so repeating a notice never reopens them.
+//! has [settled](super::settlement) are carried over, so repeating a notice never reopens them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,17 +11,16 @@ use quartermaster_types::api::DENIED_SUBJECT_PREFIX;
 use serde::{Deserialize, Serialize};
 
 use super::adjustment;
+use super::settlement::Days;
 use crate::domain::account::scope;
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, SlaveId, check_name, check_range, check_text};
-use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::slave::watch_hash;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
 use crate::domain::time::{Day, Moment, WrongDays};
-use crate::domain::usage::placement;
 
 /// Maximum number of notices in a request.
 pub const MAX_NOTICES_PER_REQUEST: usize = 100;
@@ -104,7 +103,7 @@ pub enum NoticeEvent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredNotice {
     pub notice: Notice,
-    /// The days for which an operator has adjusted the slave's pool since they were reported.
+    /// The days that an operator has settled since they were reported.
     pub settled: BTreeSet<Day>,
     /// The account that sent the notice last, and against whose limit it counts.
     account: Name,
@@ -276,20 +275,14 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &NoticeEvent) {
     }
 }
 
-/// Settles a day in the notices of a pool's slaves.
-pub(super) fn settle(state: &mut State, day: Day, pool: Option<PoolUid>) {
-    let is_affected = |notice: &&Notice| {
-        notice.kind != NoticeKind::HostName
-            && (notice.from..=notice.to).contains(&day)
-            && placement::expected_pool(state, &notice.key.slave, day) == pool
-    };
-    let affected = all(state).map(|stored| &stored.notice).filter(is_affected);
-    let keys: Vec<NoticeKey> = affected.map(|notice| notice.key.clone()).collect();
-
-    for key in keys {
-        if let Some(stored) = state.accounting.notices.by_key.get_mut(&key) {
-            Arc::make_mut(stored).settled.insert(day);
-        }
+/// Settles or opens some days of a notice.
+pub(super) fn mark(state: &mut State, key: &NoticeKey, days: Days, is_settled: bool) {
+    let Some(stored) = state.accounting.notices.by_key.get_mut(key) else { return };
+    let settled = &mut Arc::make_mut(stored).settled;
+    if is_settled {
+        settled.extend((days.from.0..=days.to.0).map(Day));
+    } else {
+        settled.retain(|day| !days.contains(*day));
     }
 }
 

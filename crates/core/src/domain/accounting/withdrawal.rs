@@ -2,8 +2,8 @@
 //!
 //! A day is over if its reported bytes exceed its quota, and still do after the net sum of the
 //! [amendments](super::correction::Amendment) in that pool or stack. For example, with 50 GB reported and a quota of
-//! 10 GB, setting one slave 45 GB lower *withdraws* the warning, unless another is set more than 5 GB higher. Moves and
-//! adjustments do not count, and no correction adds a warning.
+//! 10 GB, setting one slave 45 GB lower *withdraws* the warning, unless another is set more than 5 GB higher. Moves,
+//! estimates and adjustments do not count, and no correction adds a warning.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -96,7 +96,11 @@ pub(in crate::domain) fn review(state: &mut State, day: Day, meter: Meter, usage
     // The correction came before the excess, so the latest one counts as the cause.
     let latest = || {
         let of_meter = correction::between(state, day, day).filter(|one| meter.includes(state, one.usage.pool));
-        of_meter.filter_map(|one| one.set.as_ref()).map(|set| &set.author).max_by_key(|author| author.at)
+        let amendments = of_meter.filter_map(|one| one.set.as_ref());
+        amendments
+            .filter(|set| set.basis.is_none() || set.counted() != 0)
+            .map(|set| &set.author)
+            .max_by_key(|author| author.at)
     };
     match decide(state, (day, meter.clone()), usage, latest) {
         Some(withdrawal) => store(state, withdrawal),

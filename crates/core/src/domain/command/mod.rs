@@ -13,6 +13,7 @@ use super::account::user::{Actor, UserCommand};
 use super::accounting::adjustment::AdjustUsage;
 use super::accounting::correction::CorrectUsage;
 use super::accounting::notice::ReportNotices;
+use super::accounting::settlement::SettleUsage;
 use super::cluster::backup::{BackupCommand, ChangeSchedule};
 use super::cluster::node::{NodeCommand, TicketCommand};
 use super::cluster::policy::{Choice, Policy};
@@ -207,4 +208,8 @@ pub enum Command {
     },
     /// Sets or moves the usage of slaves, or removes such corrections.
     CorrectUsage(Box<CorrectUsage>),
+    /// Removes a pool's adjustment. Unlike an adjustment of 0 bytes, it settles nothing.
+    UndoAdjustment(Box<AdjustUsage>),
+    /// Accepts a pool's usage as it is, although data is missing or may have been counted twice.
+    SettleUsage(SettleUsage),
 }

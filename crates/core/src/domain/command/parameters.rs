@@ -71,7 +71,10 @@ impl RefusedRequest {
             Command::ReportNotices(_) => RefusedRequest::default(),
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
             Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
-            Command::AdjustUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),
+            Command::SettleUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),
+            Command::AdjustUsage(request) | Command::UndoAdjustment(request) => {
+                RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[])
+            }
             Command::CorrectUsage(request) => {
                 let first = request.usage.first().map_or("", |(usage, _)| &usage.slave);
                 RefusedRequest::new(first, &[(Word::BYTES, request.set)])

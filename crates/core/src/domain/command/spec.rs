@@ -126,6 +126,8 @@ impl Command {
                 .since_if(*is_from_agent, RULES_17, AGENT_REPORTS),
             Command::ReportNotices(_) => dated(Kind::ReportNotices, REPORT).since(RULES_11, "reporting notices"),
             Command::AdjustUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_9, "adjusting usage"),
+            Command::UndoAdjustment(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_17, "undoing an adjustment"),
+            Command::SettleUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_17, "settling a range of days"),
             Command::CorrectUsage(_) => {
                 dated(Kind::CorrectUsage, CLUSTER).since(RULES_16, "correcting a slave's usage")
             }

@@ -10,6 +10,7 @@ use crate::domain::account::user::UserCommand;
 use crate::domain::accounting::adjustment::AdjustUsage;
 use crate::domain::accounting::correction::CorrectUsage;
 use crate::domain::accounting::notice::ReportNotices;
+use crate::domain::accounting::settlement::SettleUsage;
 use crate::domain::cluster::InitCluster;
 use crate::domain::cluster::backup::{BackupCommand, ChangeSchedule};
 use crate::domain::cluster::node::{NodeCommand, TicketCommand};
@@ -82,6 +83,8 @@ pub(in crate::domain) enum StoredCommand {
     AcceptExpiry { licenses: Vec<LicenseId>, undo: bool },
     CorrectUsage(Box<CorrectUsage>),
     ReportLateUsageOfAgent { reports: Vec<BacklogReport> },
+    UndoAdjustment(Box<AdjustUsage>),
+    SettleUsage(SettleUsage),
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -148,7 +151,9 @@ conversions! {
         AdjustUsage(inner),
         ReportNotices(inner),
         AcceptExpiry { licenses, undo },
-        CorrectUsage(inner);
+        CorrectUsage(inner),
+        UndoAdjustment(inner),
+        SettleUsage(inner);
 
     [StoredCommand::ReportLateUsage { reports }]
         <=> [Command::ReportLateUsage { reports, is_from_agent: false }];

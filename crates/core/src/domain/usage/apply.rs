@@ -8,7 +8,8 @@ use std::sync::Arc;
 use super::day::PoolUsage;
 use super::report::{CountedReport, ReportRef};
 use super::{id_hash, late, level, placement, sequence};
-use crate::domain::accounting::forgotten;
+use crate::domain::accounting::correction::estimate;
+use crate::domain::accounting::{earlier_day_reported, forgotten};
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
@@ -40,6 +41,13 @@ pub(in crate::domain) fn apply_reports(state: &mut State, reports: &[CountedRepo
         apply_report(state, counted, &mut usage);
     }
     usage.flush(state);
+
+    let today = state.calendar.today;
+    if estimate::exist_on(state, today) {
+        for counted in reports.iter().filter(|counted| counted.status == ReportStatus::Accepted) {
+            estimate::reported(state, today, counted.report.slave, counted.pool, counted.bytes);
+        }
+    }
 }
 
 /// Applies the result of one report, except for the totals that are accumulated in `usage`. Takes O(log n) time for n
@@ -57,6 +65,7 @@ fn apply_report<'a>(state: &mut State, counted: &'a CountedReport<'_>, usage: &m
         usage.add(state, counted);
     } else {
         late::count(state, day, counted.pool, &counted.stack, counted.bytes);
+        earlier_day_reported(state, day, counted.report.slave, counted.pool, counted.bytes);
     }
 }
 

@@ -12,15 +12,17 @@ use quartermaster_types::api::DayState;
 use super::day_state;
 use super::missing_data::{self, Shortfall};
 use super::statement::{Period, SeatDays};
+use super::unreported::{self, Unreported};
 use crate::domain::accounting::demand::{self, DayDemand};
 use crate::domain::accounting::seats::Unit;
-use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
+use crate::domain::accounting::withdrawal::Meter;
 use crate::domain::accounting::{figure, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::{Pool, Quota};
 use crate::domain::seat::history::SeatDay;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::usage::UsageHistory;
 
 /// The recorded demand of a period, by day.
 pub struct Records(BTreeMap<Day, Vec<Arc<DayDemand>>>);
@@ -85,17 +87,19 @@ pub struct PastDemand<'a> {
     pub seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
     pub seat_time: SeatDays,
     pub missing_data: Vec<Shortfall<'a>>,
+    pub(super) unreported: BTreeMap<Name, Unreported>,
     /// The stacks that have no usage at all, and a silent slave.
     pub(super) silent_stacks: BTreeSet<&'a str>,
 }
 
 impl<'a> PastDemand<'a> {
     #[must_use]
-    pub fn new(state: &'a State, period: Period) -> PastDemand<'a> {
+    pub fn new(state: &'a State, usage: &UsageHistory, period: Period) -> PastDemand<'a> {
         let records = Records::new(state, period);
         let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
-        let missing_data = missing_data::in_period(state, period).collect();
+        let missing_data: Vec<_> = missing_data::in_period(state, period).collect();
+        let unreported = unreported::by_stack(state, usage, stacks.keys(), &missing_data);
         let seats = seat_days(state, period);
 
         let has_usage = |stack: &str| stacks.get(stack).into_iter().flatten().any(|day| day.bytes > 0);
@@ -105,7 +109,7 @@ impl<'a> PastDemand<'a> {
             silent_stacks = missing_data::stacks_with_silence(state, period);
             silent_stacks.retain(|stack| !has_usage(stack));
         }
-        PastDemand { state, period, records, stacks, seats, seat_time, missing_data, silent_stacks }
+        PastDemand { state, period, records, stacks, seats, seat_time, missing_data, unreported, silent_stacks }
     }
 
     /// Returns pairs of a number of seats and the milliseconds for which exactly that many were held. Days that lost
@@ -142,7 +146,7 @@ pub(in crate::projection) fn stacks(state: &State, period: Period) -> BTreeMap<N
         let reported = figure::reported(state, day).unwrap_or_default();
         for (id, used) in &reported.stacks {
             stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].is_over =
-                used.is_over() && !is_withdrawn(state, day, Meter::Stack(id.clone()));
+                used.is_over() && !figure::is_excused(state, day, Meter::Stack(id.clone()));
         }
 
         let volume = figure::billed(state, day, reported);

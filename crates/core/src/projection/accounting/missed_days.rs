@@ -5,13 +5,13 @@
 
 use quartermaster_types::api::MissingReason;
 
-use super::missing_data::Shortfall;
+use super::missing_data::{Shortfall, unsettled};
 use super::statement::Period;
-use crate::domain::accounting::missed_days::{gaps, is_settled};
+use crate::domain::accounting::settlement::{Days, days_of, gaps};
 use crate::domain::accounting::{MAX_DAYS, adjustment};
 use crate::domain::slave::{Epoch, Range, Slave};
 use crate::domain::state::State;
-use crate::domain::time::{Day, MAX_LATE_DAYS};
+use crate::domain::time::MAX_LATE_DAYS;
 
 /// The number of consecutive counted days that show that a script runs every day.
 const MIN_DAILY_RUN: u64 = 7;
@@ -24,22 +24,16 @@ const MAX_OUTAGE_DAYS: u64 = 31;
 /// Returns a shortfall for each run of missed days in a period that are not settled, in the order of the slaves.
 pub(super) fn in_period(state: &State, period: Period) -> Vec<Shortfall<'_>> {
     // Under older rules, these days could not be settled.
-    if !state.rules.tracks_missed_days() {
+    if !state.rules.has_settlements() {
         return Vec::new();
     }
 
-    let kept = period.from.max(adjustment::first_day(state)).0..=period.to.0;
+    let kept = Days { from: period.from.max(adjustment::first_day(state)), to: period.to };
     let mut shortfalls = Vec::new();
     for slave in state.slaves.values() {
-        for gap in slave.epochs.iter().filter(|epoch| is_numbered_by_day(state, slave, epoch)).flat_map(outages) {
-            let days = kept.clone().filter(|day| (gap.first..=gap.last).contains(&u64::from(*day))).map(Day);
-            let days: Vec<Day> = days.filter(|day| !is_settled(state, &slave.id, *day)).collect();
-            shortfalls.extend(days.chunk_by(|day, next| day.0 + 1 == next.0).map(|run| Shortfall {
-                slave: &slave.id,
-                reason: MissingReason::Missed,
-                days: Period { from: run[0], to: run[run.len() - 1] },
-                notice: None,
-            }));
+        let gaps = slave.epochs.iter().filter(|epoch| is_numbered_by_day(state, slave, epoch)).flat_map(outages);
+        for days in gaps.filter_map(|gap| days_of(gap).overlap(kept)) {
+            shortfalls.extend(unsettled(state, &slave.id, MissingReason::Missed, days));
         }
     }
     shortfalls

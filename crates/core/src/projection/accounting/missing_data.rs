@@ -1,9 +1,9 @@
 //! Lists the slaves whose usage is incomplete in a period, so that bills, renewal advice, `status` and the metrics all
 //! name the same ones.
 //!
-//! There are two main sources. In a [notice], an agent says that it could not count an input on certain days. Such a day is
-//! listed until an operator settles it for the slave's pool. *Silence* is listed until the slave or its agent reports again.
-//! The days that a daily script has missed are listed like those of a notice.
+//! There are two main sources. In a [notice], an agent says that it could not count an input on certain days. [Silence](silence)
+//! is listed until the slave or its agent reports again. The days that a daily script has missed are listed too. A day leaves
+//! the list when an operator [settles](settlement) it.
 //!
 //! Most notices prove a *loss*. The others only mean that data may be missing (see [`MissingReason::is_loss`]), and so does
 //! silence, because a host may have been switched off on purpose.
@@ -18,17 +18,16 @@ use quartermaster_types::api::MissingReason;
 use super::missed_days;
 use super::statement::Period;
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
-use crate::domain::gate::agent::{Agent, AgentKey, silent_hosts};
+use crate::domain::accounting::settlement::{self, Days};
+use crate::domain::accounting::silence;
+use crate::domain::gate::agent::{Agent, AgentKey};
 use crate::domain::name::SlaveId;
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::Slave;
-use crate::domain::slave::transient::host_of;
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment};
+use crate::domain::time::Day;
 use crate::domain::usage::is_silent;
-use crate::domain::usage::level::sends_only_levels;
 use crate::domain::usage::placement::expected_pool;
-use crate::projection::status::silence::MIN_SILENCE_MS;
 
 /// A slave that was already silent this many days before a period has probably been retired.
 const RETIRED_AFTER_DAYS: u32 = 31;
@@ -55,6 +54,12 @@ impl Shortfall<'_> {
         self.reason.is_loss(self.notice.map_or("", |notice| &notice.key.subject))
     }
 
+    /// Returns true if a statement must wait for this. The silence of a short-lived host is too common for that.
+    #[must_use]
+    pub fn holds_final(&self, state: &State) -> bool {
+        self.is_loss() || (self.reason == MissingReason::Silent && silence::is_established(state, self.slave))
+    }
+
     /// Returns true if this is a gap, and covers one of the days from start to end. The first and the last day of a notice
     /// are only covered in part.
     #[must_use]
@@ -66,12 +71,12 @@ impl Shortfall<'_> {
     /// Returns the pool that lacks the usage on the last of the days.
     #[must_use]
     pub fn pool(&self, state: &State) -> Option<PoolUid> {
-        expected_pool(state, self.slave, self.days.to)
+        settlement::pool_of(state, self.slave, self.days.to)
     }
 }
 
-/// Returns what is missing in a period: first the losses in the order of the slaves, then the other notices, and then
-/// the newest silence.
+/// Returns what is missing in a period: first the losses in the order of the slaves, then the other notices, then the
+/// newest silence, and last the slaves that have been forgotten.
 pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfall<'_>> {
     let period = Period { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
@@ -79,14 +84,22 @@ pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfal
     reported.extend(missed_days::in_period(state, period));
     reported.sort_by_key(|shortfall| (!shortfall.is_loss(), shortfall.slave));
 
-    let silent = long_silences(state).into_iter();
-    reported.into_iter().chain(silent.filter_map(move |(since, slave)| silence_shortfall(state, slave, since, period)))
+    let silent = silence::current(state).into_iter().flat_map(move |(since, slave)| {
+        let days = Days { from: state.calendar.estimated_day_of(since), to: state.calendar.today };
+        silence_shortfalls(state, slave, MissingReason::Silent, days, period)
+    });
+    let forgotten = silence::closed(state).flat_map(move |(slave, closed)| {
+        silence_shortfalls(state, slave, MissingReason::Forgotten, closed.days, period)
+    });
+    reported.into_iter().chain(silent).chain(forgotten)
 }
 
 /// Returns what is missing in the [`recent_period`]: first the newest loss, and then whatever else began last.
+/// Forgotten slaves need no attention, and are left out.
 #[must_use]
 pub fn recent(state: &State) -> Vec<Shortfall<'_>> {
-    let mut shortfalls: Vec<_> = in_period(state, recent_period(state)).collect();
+    let all = in_period(state, recent_period(state));
+    let mut shortfalls: Vec<_> = all.take_while(|shortfall| shortfall.reason != MissingReason::Forgotten).collect();
     shortfalls.sort_by_key(|shortfall| {
         let loss = shortfall.is_loss().then(|| (shortfall.days.to, shortfall.notice.map(|notice| notice.key.since)));
         let is_silence = shortfall.notice.is_none();
@@ -98,7 +111,7 @@ pub fn recent(state: &State) -> Vec<Shortfall<'_>> {
 /// Returns the stacks that have a slave which fell silent by the end of a period, no matter how long before.
 pub(super) fn stacks_with_silence(state: &State, period: Period) -> BTreeSet<&str> {
     let last_day = period.to.min(state.calendar.today);
-    let silences = long_silences(state).into_iter();
+    let silences = silence::current(state).into_iter();
     let silences = silences.filter(|(since, _)| state.calendar.estimated_day_of(*since) <= last_day);
     let pools = silences.filter_map(|(_, slave)| state.pools.histories.get(&expected_pool(state, slave, last_day)?));
     pools.map(|pool| pool.stack.as_str()).collect()
@@ -209,52 +222,20 @@ fn notice_shortfalls(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>
     unsettled_days(stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
 }
 
-/// Returns the slaves that have been silent for at least [`MIN_SILENCE_MS`] and since when, the newest first. Those that
-/// send only levels are left out, because they lack no volume.
-fn long_silences(state: &State) -> Vec<(Moment, &str)> {
-    let hosts = silent_hosts(state);
-    let stopped = stopped_hosts(state);
-    let mut hosts_without_slaves = hosts.clone();
-    hosts_without_slaves.retain(|host, _| stopped.contains(host));
-    let mut silences = Vec::new();
-    for slave in state.slaves.values().filter(|slave| !sends_only_levels(state, slave)) {
-        let team_host = host_of(&slave.id);
-        hosts_without_slaves.remove(team_host.unwrap_or(&slave.id));
-
-        // An idle team sends no reports, so it is only silent if its agent is. It is listed even if its host seems to
-        // have been renamed, because a new clone of a dead host looks the same.
-        if is_silent(state, slave) {
-            silences.push((slave.last_report, slave.id.as_str()));
-        } else if let Some(since) = team_host.and_then(|host| hosts.get(host)) {
-            silences.push((slave.last_report.max(*since), slave.id.as_str()));
-        }
-    }
-    silences.extend(hosts_without_slaves.into_iter().map(|(host, since)| (since, host)));
-
-    silences.retain(|(since, _)| since.plus_ms(MIN_SILENCE_MS) < state.now);
-    silences.sort_by_key(|(since, _)| Reverse(*since));
-    silences
+/// Returns the shortfalls of a slave's silent days in a period, unless it was retired long before.
+fn silence_shortfalls<'a>(
+    state: &State,
+    slave: &'a str,
+    reason: MissingReason,
+    days: Days,
+    period: Period,
+) -> Vec<Shortfall<'a>> {
+    let listed = days.overlap(period.into()).filter(|_| days.from >= period.from.back(RETIRED_AFTER_DAYS));
+    listed.map(|days| unsettled(state, slave, reason, days)).unwrap_or_default()
 }
 
-/// Returns the hosts that have a silent agent, unless that agent has since appeared under a new host name.
-fn stopped_hosts(state: &State) -> BTreeSet<&str> {
-    let agents = state.gates.agents.by_key();
-    let mut appeared = BTreeMap::new();
-    for (key, agent) in agents {
-        let latest = appeared.entry((&key.user, &key.id)).or_insert(agent.first_seen);
-        *latest = agent.first_seen.max(*latest);
-    }
-
-    let is_renamed = |key: &AgentKey, agent: &Agent| appeared[&(&key.user, &key.id)] > agent.last_seen;
-    let stopped = agents.iter().filter(|(key, agent)| agent.is_silent(state) && !is_renamed(key, agent));
-    stopped.map(|(key, _)| key.host.as_str()).collect()
-}
-
-fn silence_shortfall<'a>(state: &State, slave: &'a str, since: Moment, period: Period) -> Option<Shortfall<'a>> {
-    let last_day = state.calendar.estimated_day_of(since);
-    let days = Period { from: last_day.max(period.from), to: period.to };
-    if last_day < period.from.back(RETIRED_AFTER_DAYS) || days.from > days.to {
-        return None;
-    }
-    Some(Shortfall { slave, reason: MissingReason::Silent, days, notice: None })
+/// Returns a shortfall for each run of these days without reports that is not settled.
+pub(super) fn unsettled<'a>(state: &State, slave: &'a str, reason: MissingReason, days: Days) -> Vec<Shortfall<'a>> {
+    let open = settlement::open_days(state, slave, days).into_iter();
+    open.map(|Days { from, to }| Shortfall { slave, reason, days: Period { from, to }, notice: None }).collect()
 }

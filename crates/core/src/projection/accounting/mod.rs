@@ -11,4 +11,5 @@ pub mod demand;
 mod missed_days;
 pub mod missing_data;
 pub mod statement;
+mod unreported;
 pub mod verdict;

@@ -12,7 +12,8 @@ use quartermaster_types::api::DayState;
 use super::day_state;
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
-use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
+use crate::domain::accounting::settlement::Days;
+use crate::domain::accounting::withdrawal::Meter;
 use crate::domain::accounting::{MAX_DAYS, figure, late_usage, volume};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
@@ -28,6 +29,12 @@ const MAX_OBSERVED_DAYS: u32 = 365;
 pub struct Period {
     pub from: Day,
     pub to: Day,
+}
+
+impl From<Period> for Days {
+    fn from(Period { from, to }: Period) -> Days {
+        Days { from, to }
+    }
 }
 
 impl Period {
@@ -65,7 +72,7 @@ impl Period {
     }
 }
 
-/// The volume of all pools that had the same name and stack.
+/// The volume of an existing pool, or of all deleted ones that had the same name and stack.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PoolSum {
     /// `None` for the volume of slaves that were in no pool.
@@ -113,10 +120,10 @@ impl PoolSum {
     }
 }
 
-/// Returns the pools that exist or were used in the period, largest first. A deleted pool shares the row of an
-/// existing pool with the same name and stack only if `merges_deleted` is true.
+/// Returns the pools that exist or were used in the period, largest first. A deleted pool never shares the row of an
+/// existing one, because it may have belonged to somebody else.
 #[must_use]
-pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum> {
+pub fn pools(state: &State, period: Period) -> Vec<PoolSum> {
     // A row is an index into `sums`. `row_of` finds a pool's row by its name and stack, and adds one if there is none.
     let mut sums: Vec<PoolSum> = Vec::new();
     let mut by_name: BTreeMap<(Name, Name, bool), usize> = BTreeMap::new();
@@ -124,8 +131,8 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
         // Pools that were deleted before rules version 7 have lost their names.
         let known = state.pools.histories.get(&uid).map(|pool| (pool.name.clone(), pool.stack.clone()));
         let (name, stack) = known.unwrap_or_else(|| (format!("#{uid}").into(), Name::default()));
-        let is_separate = !merges_deleted && !state.pools.names.contains_key(&uid);
-        *by_name.entry((name.clone(), stack.clone(), is_separate)).or_insert_with(|| {
+        let is_deleted = !state.pools.names.contains_key(&uid);
+        *by_name.entry((name.clone(), stack.clone(), is_deleted)).or_insert_with(|| {
             sums.push(PoolSum { name: Some(name), stack, ..PoolSum::default() });
             sums.len() - 1
         })
@@ -148,7 +155,7 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
         unpooled.add(day, volume.unpooled_bytes, reported.unpooled_bytes, is_unpooled_over_quota);
         for used in &volume.pools {
             let row = *rows.entry(used.pool).or_insert_with(|| row_of(&mut sums, used.pool));
-            let is_over = used.is_over && !is_withdrawn(state, day, Meter::Pool(used.pool));
+            let is_over = used.is_over && !figure::is_excused(state, day, Meter::Pool(used.pool));
             sums[row].add(day, used.bytes, reported.bytes_of(Some(used.pool)), is_over);
         }
     }
@@ -233,6 +240,13 @@ impl SeatDays {
     pub fn groups(&self) -> BTreeSet<&Name> {
         let types = self.0.iter().flat_map(|(_, time)| time.types.values());
         types.flat_map(|time| &time.groups).flat_map(|(names, _)| names).collect()
+    }
+
+    /// Returns true if somebody held a seat of a type while in several groups.
+    #[must_use]
+    pub fn has_shared_holders(&self, seat_type: &str) -> bool {
+        let times = self.0.iter().filter_map(|(_, day)| day.types.get(seat_type));
+        times.flat_map(|time| &time.groups).any(|(names, ms)| names.len() > 1 && *ms > 0)
     }
 
     /// Returns the milliseconds for which all licensed seats of a type were held.

@@ -15,7 +15,7 @@ use quartermaster_types::api::{DayState, Sufficiency, Verdict, hours_text, neede
 use quartermaster_types::quantity::{at_least, counted, human};
 
 use super::demand::{PastDemand, StackDay};
-use super::missing_data::{self, Shortfall};
+use super::unreported::Unreported;
 use crate::domain::accounting::late_usage;
 use crate::domain::license::allowance::Allowance;
 use crate::domain::license::{Format, License};
@@ -117,12 +117,18 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     if let Some(refused) = late_usage::refused(past.state, past.period.from, past.period.to).next() {
         doubts.push(format!("Late usage for {} was refused, so demand may have been higher", refused.day));
     }
-    let shortfalls = shortfalls_of(past, stack);
-    if let Some(slaves) = missing_data::loss_text(&shortfalls) {
+    let nothing = Unreported::default();
+    let unreported = past.unreported.get(stack).unwrap_or(&nothing);
+    if let Some(slaves) = &unreported.losses {
         doubts.push(format!("Data of {slaves} is missing, so demand may have been higher"));
     }
-    if shortfalls.iter().any(|shortfall| !shortfall.is_loss() && shortfall.spans_whole_day()) {
+    if unreported.has_long_gap {
         doubts.push("A counter's gap spans a whole day, so demand may have been higher".to_owned());
+    }
+    let with_unreported = with_unpooled.max(peak).saturating_add(unreported.bytes);
+    if unreported.bytes > 0 && with_unreported > quota {
+        let needed = at_least(with_unreported);
+        doubts.push(format!("With the highest day of each slave that may lack data, {needed} would be needed"));
     }
     if findings.short_days == 0 {
         doubts.extend(fixed_pools_doubt(past, stack, days, quota));
@@ -131,7 +137,7 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     findings.doubt = (!doubts.is_empty()).then(|| doubts.join(". "));
     let mut verdict = findings.verdict(past);
 
-    // Silence is no doubt beside other usage, because every fleet has hosts that are retired or switched off.
+    // Silence that would have fit is no doubt beside other usage, because every fleet has hosts that are retired or switched off.
     if verdict.result == Sufficiency::Enough && past.silent_stacks.contains(stack) {
         let reason = "No usage was reported, but a slave is silent, so the demand is unknown.";
         verdict = Verdict::new(Sufficiency::Unknown, reason.to_owned(), verdict.observed_days);
@@ -139,7 +145,7 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     if peak == 0 {
         verdict = unless_copy(past, verdict, |license| license.meters().any(|meter| meter.stack == stack));
     }
-    for note in missing_data::possible_loss_notes(&shortfalls) {
+    for note in &unreported.notes {
         verdict.reason += &format!(" {note}");
     }
     verdict
@@ -157,16 +163,6 @@ fn unless_copy(past: &PastDemand<'_>, verdict: Verdict, grants: impl Fn(&License
 
     let reason = "No use was reported to this cluster, but the vendor's own server may have some.";
     Verdict::new(Sufficiency::Unknown, reason.to_owned(), verdict.observed_days)
-}
-
-/// Returns the missing data of a stack. A slave that was in no pool may belong to any stack.
-fn shortfalls_of<'a>(past: &PastDemand<'a>, stack: &str) -> Vec<Shortfall<'a>> {
-    let state = past.state;
-    let of_stack = past.missing_data.iter().filter(|shortfall| {
-        let pool = shortfall.pool(state).and_then(|uid| state.pools.histories.get(&uid));
-        pool.is_none_or(|pool| pool.stack == stack)
-    });
-    of_stack.copied().collect()
 }
 
 /// Names today's fixed-size pools if they leave the `MAX` pool less than it has used. That does not prove a shortage,

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use quartermaster_types::duration::DAY_MS;
 
 use crate::domain::accounting::figure;
+use crate::domain::accounting::silence::MIN_SILENCE_MS;
 use crate::domain::accounting::volume::Volume;
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::slave::Slave;
@@ -15,8 +16,6 @@ use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::usage::level::sends_only_levels;
 
-/// The shortest silence that matters. A script that runs daily is healthy, even on a day of 25 hours.
-pub const MIN_SILENCE_MS: u64 = 26 * 3_600_000;
 /// The time for which a pool may be silent if it is not used every day.
 const MAX_PAUSE_MS: u64 = 8 * DAY_MS;
 /// A pool is used every day if it had usage on this many consecutive days before it fell silent.

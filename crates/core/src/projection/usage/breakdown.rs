@@ -2,7 +2,7 @@
 //!
 //! The figures come from two places. Days within the retention period are *retained* with all their details. Older days
 //! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks include adjustments, late usage
-//! and corrections. Slaves include only corrections.
+//! and corrections. Slaves include those changes whose slave is known.
 //!
 //! In each dimension, only a limited number of names is kept for a day, and the rest share one row, [`OTHER`]. A pool's
 //! `uid` is a number that is never reused, so one pool name has several if the pool was deleted and created again.
@@ -17,8 +17,8 @@ use super::slave_usage::COMBINED;
 use super::{Dimension, OTHER, UsageHistory, totals_on};
 use crate::domain::accounting::adjustment::{self, Target};
 use crate::domain::accounting::volume::Volume;
-use crate::domain::accounting::withdrawal::{Meter, is_withdrawn};
-use crate::domain::accounting::{correction, figure};
+use crate::domain::accounting::withdrawal::Meter;
+use crate::domain::accounting::{correction, figure, late_usage};
 use crate::domain::event::{DayTotals, DayUse};
 use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
@@ -116,18 +116,16 @@ impl<'a> Breakdown<'a> {
         self.pools.is_none_or(|pools| pool.is_some_and(|pool| pools.binary_search(&pool).is_ok()))
     }
 
-    /// Returns true if this grouping includes a day's corrections of slaves, but no other changes.
-    fn has_only_corrections(self, day: Day) -> bool {
+    /// Returns true if this grouping includes those of a day's changes whose slave is known, but no others.
+    fn has_changes_by_slave(self, day: Day) -> bool {
         self.by == By::Slave && day >= first_kept(self.state)
     }
 
     /// Returns the changes to a day's reported usage that this grouping includes.
     fn changes(self, day: Day) -> impl Iterator<Item = (Target, i64)> {
-        let has_all = matches!(self.by, By::Pool | By::Stack);
-        let of_pools = has_all.then(|| figure::pool_changes(self.state, day, day));
-        let of_slaves =
-            (has_all || self.has_only_corrections(day)).then(|| figure::slave_changes(self.state, day, day));
-        of_pools.into_iter().flatten().chain(of_slaves.into_iter().flatten())
+        let all = matches!(self.by, By::Pool | By::Stack).then(|| figure::changes(self.state, day, day));
+        let by_slave = self.has_changes_by_slave(day).then(|| figure::changes_by_slave(self.state, day));
+        all.into_iter().flatten().chain(by_slave.into_iter().flatten().map(|(_, target, bytes)| (target, bytes)))
     }
 
     /// Returns true if [`Breakdown::totals`] differs from what was reported for a day.
@@ -143,10 +141,22 @@ impl<'a> Breakdown<'a> {
             return false;
         }
 
+        if self.has_changes_by_slave(day) {
+            let adjusted = adjustment::between(self.state, day, day).map(|one| one.target.pool);
+            return adjusted.chain(late_usage::pools_without_slaves(self.state, day)).any(|pool| self.includes(pool));
+        }
+
         // A move changes only the figures within a pool.
         let mut effects = correction::effects(self.state, day, day).filter(|one| !one.is_move || self.pools.is_some());
         figure::pool_changes(self.state, day, day).any(|(target, _)| self.includes(target.pool))
-            || (!self.has_only_corrections(day) && effects.any(|effect| self.includes(effect.target.pool)))
+            || effects.any(|effect| self.includes(effect.target.pool))
+    }
+
+    /// Returns all billed bytes of a day, if this grouping leaves out some of its changes.
+    #[must_use]
+    pub fn billed_bytes(self, day: Day) -> Option<u64> {
+        let by_pool = Breakdown { by: By::Pool, ..self };
+        self.omits_adjustments(day).then(|| by_pool.bytes(&by_pool.totals(day).unwrap_or_default()))
     }
 
     /// Returns the reported totals of a day, if they are kept for this grouping.
@@ -200,7 +210,7 @@ impl<'a> Breakdown<'a> {
     }
 
     fn is_over(self, day: Day, meter: Meter, reported: DayUse) -> bool {
-        reported.is_over() && !is_withdrawn(self.state, day, meter)
+        reported.is_over() && !figure::is_excused(self.state, day, meter)
     }
 
     /// Returns the pools whose usage is split by slave or sourcetype.
@@ -310,17 +320,17 @@ impl<'a> Breakdown<'a> {
         }
     }
 
-    /// Returns the rows of slaves on a day that has corrections.
+    /// Returns the rows of slaves on a day that has corrections or late usage.
     fn corrected_slaves(self, day: Day, reported: &DayTotals) -> impl Iterator<Item = Row<'a>> + use<'a> {
         // Each corrected slave has its reported bytes and their change, within the breakdown's pools.
         let mut corrected: BTreeMap<&'a str, (u64, i64)> = BTreeMap::new();
-        for one in correction::between(self.state, day, day) {
-            let (bytes, change) = corrected.entry(&one.usage.slave).or_default();
-            if self.includes(one.usage.pool) {
-                *bytes = bytes.saturating_add(one.reported);
-            }
-            let effects = one.effects().filter(|effect| self.includes(effect.target.pool));
-            *change = effects.map(|effect| effect.bytes).fold(*change, i64::saturating_add);
+        for one in correction::between(self.state, day, day).filter(|one| self.includes(one.usage.pool)) {
+            let (bytes, _) = corrected.entry(&one.usage.slave).or_default();
+            *bytes = bytes.saturating_add(one.reported.saturating_sub(late_usage::of_slave(self.state, &one.usage)));
+        }
+        for (slave, _, bytes) in figure::changes_by_slave(self.state, day).filter(|(_, to, _)| self.includes(to.pool)) {
+            let (_, change) = corrected.entry(slave).or_default();
+            *change = change.saturating_add(bytes);
         }
 
         let mut rows: BTreeMap<Cow<'a, str>, Row<'a>> =

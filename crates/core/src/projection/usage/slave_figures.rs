@@ -25,7 +25,7 @@ pub enum Unknown {
     Bytes,
     /// The slave may have been in more than one pool.
     Pool,
-    /// This pool has late usage, which is not stored by slave.
+    /// This pool has late usage, of which the slave is not known.
     LateUsage(Option<PoolUid>),
 }
 
@@ -39,6 +39,8 @@ pub struct SlaveFigures<'a> {
     listed: BTreeMap<&'a SlaveId, Figures>,
     /// The sum of each pool's entries.
     listed_bytes: BTreeMap<Option<PoolUid>, u64>,
+    /// The late usage whose slave is known, and the pools that have more.
+    late: BTreeMap<&'a SlaveId, Figures>,
     pools_with_late_usage: BTreeSet<Option<PoolUid>>,
 }
 
@@ -56,15 +58,20 @@ impl<'a> SlaveFigures<'a> {
             }
         }
 
-        let pools_with_late_usage = late_usage::counted(state, day, day).map(|late| late.target.pool).collect();
-        SlaveFigures { state, usage, day, totals, listed, listed_bytes, pools_with_late_usage }
+        let mut late: BTreeMap<&SlaveId, Figures> = BTreeMap::new();
+        for (usage, bytes) in late_usage::of_slaves(state, day) {
+            late.entry(&usage.slave).or_default().push((usage.pool, bytes));
+        }
+
+        let pools_with_late_usage = late_usage::pools_without_slaves(state, day);
+        SlaveFigures { state, usage, day, totals, listed, listed_bytes, late, pools_with_late_usage }
     }
 
     /// Returns the slaves that are known to have had usage on a closed day, including those that have been forgotten.
     /// A slave may occur twice.
     pub fn slaves(&self) -> impl Iterator<Item = &'a SlaveId> {
         let with_totals = self.usage.slaves.on(self.day).into_iter().flat_map(|slaves| slaves.keys());
-        with_totals.filter(|id| *id != COMBINED).chain(self.listed.keys().copied())
+        with_totals.filter(|id| *id != COMBINED).chain(self.listed.keys().chain(self.late.keys()).copied())
     }
 
     /// Returns true if every slave with usage is either among [`SlaveFigures::slaves`], or still exists.
@@ -74,7 +81,7 @@ impl<'a> SlaveFigures<'a> {
         self.total("").is_some()
     }
 
-    /// Returns a slave's figures.
+    /// Returns a slave's figures, including its late usage.
     ///
     /// # Errors
     /// Fails if they are not known for certain.
@@ -85,7 +92,14 @@ impl<'a> SlaveFigures<'a> {
             return Ok(by_pool.filter(|(_, bytes)| *bytes > 0).collect());
         }
 
-        let figures = self.of_closed_day(slave)?;
+        let mut figures = self.of_closed_day(slave)?;
+        for &(pool, bytes) in self.late.get(slave).into_iter().flatten() {
+            match figures.iter_mut().find(|(other, _)| *other == pool) {
+                Some((_, sum)) => *sum = sum.saturating_add(bytes),
+                None => figures.push((pool, bytes)),
+            }
+        }
+
         let expected = self.state.slaves.contains_key(slave).then(|| expected_pool(self.state, slave, self.day));
         let mut pools = figures.iter().map(|(pool, _)| *pool).chain(expected);
         match pools.find(|pool| self.pools_with_late_usage.contains(pool)) {

@@ -20,6 +20,7 @@ const WEEK: u32 = 7;
 pub struct TopRow {
     pub name: String,
     pub used_bytes: u64,
+    pub reported_bytes: u64,
     /// The bytes of each of the last [`DAYS`] days that counts, the earliest first.
     earlier: Vec<(Day, u64)>,
 }
@@ -53,7 +54,12 @@ pub fn top(breakdown: Breakdown<'_>, day: Day, limit: usize) -> Vec<TopRow> {
     let index_by_name: BTreeMap<&str, usize> = largest.iter().map(|row| &*row.name).zip(0..).collect();
     let mut rows: Vec<TopRow> = largest
         .iter()
-        .map(|row| TopRow { name: row.name.to_string(), used_bytes: row.used_bytes.0, earlier: Vec::new() })
+        .map(|row| TopRow {
+            name: row.name.to_string(),
+            used_bytes: row.used_bytes.0,
+            reported_bytes: row.reported_bytes,
+            earlier: Vec::new(),
+        })
         .collect();
 
     for earlier in (day.back(DAYS).max(breakdown.kept_from()).0..day.0).map(Day) {

@@ -181,14 +181,14 @@ fn amended<'a>(
     used: &[(Origin<'a>, u64)],
     is_by_slave: bool,
 ) -> Option<Vec<(Origin<'a>, u64)>> {
-    let mut amendments = correction::effects(state, day, day).filter(|effect| !effect.is_move).peekable();
+    let mut amendments = correction::effects(state, day, day).filter(|effect| effect.counted != 0).peekable();
     amendments.peek()?;
 
     let mut sums: BTreeMap<Origin<'a>, u64> = used.iter().copied().collect();
     for effect in amendments {
         let pool = effect.target.pool.map_or(Origin::Unpooled, Origin::Pool);
         let sum = sums.entry(if is_by_slave { Origin::Slave(effect.slave) } else { pool }).or_default();
-        *sum = sum.saturating_add_signed(effect.bytes);
+        *sum = sum.saturating_add_signed(effect.counted);
     }
     Some(sums.into_iter().collect())
 }

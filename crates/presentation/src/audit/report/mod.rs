@@ -255,7 +255,7 @@ impl Report {
         let (corrections, corrected) = self.corrections.table(&period);
         notes.extend(corrected);
         self.latest_withdrawals.iter().for_each(|latest| self.withdrawals.add(latest));
-        notes.extend(self.withdrawals.notes(&period));
+        notes.extend(self.withdrawals.notes(&scope, &period));
         let tables = [
             summary::stacks(&period),
             summary::seats(&period),

@@ -33,13 +33,15 @@ impl Withdrawals {
         all.push(latest.clone());
     }
 
-    /// Returns a note for each withdrawal.
-    pub(super) fn notes(&self, period: &Period) -> impl Iterator<Item = String> {
+    /// Returns a note for each withdrawal. It names the user only if the report may.
+    pub(super) fn notes(&self, scope: &Scope, period: &Period) -> impl Iterator<Item = String> {
         self.0.values().flatten().map(|Withdrawal { day, meter, usage, by, at, is_in_force }| {
             let subject = match meter {
                 Meter::Pool(pool) => format!("pool {}", period.pool_name(*pool)),
                 Meter::Stack(stack) => format!("stack {stack}"),
             };
+            let by =
+                if scope.people.as_ref().is_none_or(|people| people.contains(by)) { by } else { "an administrator" };
             format!(
                 "The warning of {subject} for {day} was withdrawn by a correction that {by} made at {at}. {} bytes \
                  were reported for a quota of {}.{}",

@@ -1,15 +1,18 @@
-//! `PUT /usage/adjustments`: corrects the usage of a day.
+//! `PUT /usage/adjustments`: corrects the usage of a day, or settles days without changing it.
 //!
 //! An adjustment adds or subtracts bytes for a day and a pool, and optionally for an index. It replaces any earlier
 //! adjustment for the same day, pool and index, and 0 bytes removes it. The checks here catch likely mistakes before
 //! the command is submitted.
 
-use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
+use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage, Adjustment};
+use quartermaster_core::domain::accounting::settlement::{Days, SettleUsage};
 use quartermaster_core::domain::accounting::{correction, figure};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::usage::Dimension;
+use quartermaster_presentation::health::option;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_types::quantity::volume;
 
@@ -17,42 +20,78 @@ use super::period;
 use crate::error::BadRequest;
 use crate::native::handlers::{Call, Result, bad_body, done};
 use crate::native::schema::{NewAdjustment, UsageAdjustment};
-use crate::native::views::accounting::{name_of, usage_adjustment};
+use crate::native::views::accounting::{name_of, pool_option, usage_adjustment};
 use crate::submit::origin;
 
 pub(in crate::native) async fn put(call: &mut Call) -> Result {
     let (request, body) = call.json::<NewAdjustment>().await?;
     let state = &call.view().state;
 
-    let day = period::day_of(request.day);
-    let command = Command::AdjustUsage(Box::new(AdjustUsage {
-        day,
+    let days = Days { from: period::day_of(request.day), to: period::day_of(request.to.unwrap_or(request.day)) };
+    let adjust = AdjustUsage {
+        day: days.from,
         pool: request.pool.as_deref().map(Into::into),
         index: request.index.as_deref().map(Into::into),
         bytes: request.bytes,
         reason: required_reason(call)?,
-    }));
-
-    let first = adjustment::first_day(state);
-    if day < first || day > state.calendar.today {
-        return Err(bad_body(format!("the day must be between {first} and today, {}", state.calendar.today)));
+    };
+    check_fields(state, &request, days)?;
+    if request.settle == Some(true) {
+        let command = settlement(state, adjust, days);
+        return call.submit(command, &body).await.map(|_| done());
     }
-    check_others(call, day, &request)?;
+
+    let day = days.from;
+    let of_day = adjustment::between(state, day, day).map(usage_adjustment);
+    let of_pool: Vec<UsageAdjustment> = of_day.filter(|other| other.pool == request.pool).collect();
+    check_others(&of_pool, &request)?;
     if let Some(index) = &request.index {
-        let all = adjustment::between(state, day, day).map(usage_adjustment);
-        let replaced = all.filter(|old| old.index == request.index && old.pool == request.pool).map(|old| old.bytes);
+        let replaced = of_pool.iter().filter(|old| old.index == request.index).map(|old| old.bytes);
         check_index(call, day, index, replaced.fold(0, i64::saturating_add), request.bytes.min(0).unsigned_abs())?;
     }
 
-    // An older command takes the corrections in a statement for an adjustment that this request replaces.
     let has_corrections =
         correction::effects(state, day, day).any(|effect| name_of(state, effect.target.pool) == request.pool);
-
-    call.submit(command, &body).await?;
+    let is_undo = request.settle == Some(false) && state.rules.has_settlements();
+    let command = if is_undo { Command::UndoAdjustment } else { Command::AdjustUsage };
+    call.submit(command(Box::new(adjust)), &body).await?;
     if !has_corrections {
         return Ok(done());
     }
     Ok(done().with_warning("this pool and day also have corrections of slaves, which this has not replaced or removed"))
+}
+
+fn check_fields(state: &State, request: &NewAdjustment, days: Days) -> Result<()> {
+    let (first, today) = (adjustment::first_day(state), state.calendar.today);
+    let problem = if request.settle.is_some() && request.bytes != 0 {
+        "`settle` requires 0 bytes".to_owned()
+    } else if days.from != days.to && request.settle != Some(true) {
+        "a range of days can only be settled; an amount is for a single day".to_owned()
+    } else if days.from > days.to {
+        "the first day must not be after the last one".to_owned()
+    } else if days.from < first || days.to > today {
+        format!("the day must be between {first} and today, {today}")
+    } else {
+        return Ok(());
+    };
+    Err(bad_body(problem))
+}
+
+/// Returns the command that settles these days, and changes no amount.
+fn settlement(state: &State, request: AdjustUsage, days: Days) -> Command {
+    if state.rules.has_settlements() || days.from != days.to {
+        return Command::SettleUsage(SettleUsage { days, pool: request.pool });
+    }
+
+    // Under older rules, any adjustment settles its day, and one of 0 bytes would remove an existing one.
+    let mut of_day = adjustment::between(state, days.from, days.to);
+    let existing = of_day.find(|one| one.target.pool.map(|_| &one.pool_name) == request.pool.as_ref());
+    Command::AdjustUsage(Box::new(match existing {
+        Some(Adjustment { target, bytes, reason, .. }) => {
+            AdjustUsage { index: target.index.clone(), bytes: *bytes, reason: reason.clone(), ..request }
+        }
+        None => request,
+    }))
 }
 
 /// Returns the request's reason, which statements will show.
@@ -65,11 +104,23 @@ pub(super) fn required_reason(call: &Call) -> Result<Name> {
     Ok(reason)
 }
 
-/// Rejects a request that is probably meant to replace or remove an adjustment, but names another index.
-fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
-    let all = adjustment::between(&call.view().state, day, day).map(usage_adjustment);
-    let of_pool: Vec<UsageAdjustment> = all.filter(|other| other.pool == request.pool).collect();
+/// Rejects a request that would replace one of its pool's adjustments unasked, or is probably meant to replace or remove
+/// one but names another index.
+fn check_others(of_pool: &[UsageAdjustment], request: &NewAdjustment) -> Result<()> {
     let Some(other) = of_pool.first() else { return Ok(()) };
+    let day = request.day;
+
+    let replaced = of_pool.iter().find(|old| old.index == request.index && old.bytes != request.bytes);
+    if let Some(old) = replaced.filter(|_| request.keep_earlier) {
+        let index = old.index.as_ref().map(|index| format!(" {}", option("--index", index))).unwrap_or_default();
+        return Err(bad_body(format!(
+            "the pool already has an adjustment of {} on {day} ({}); remove it first, and then enter the sum of both: \
+             quartermaster usage adjust --day {day} {}{index} --undo --reason TEXT",
+            old.change(),
+            truncate(&old.reason),
+            pool_option(request.pool.as_deref()),
+        )));
+    }
 
     // The pool already has an adjustment on this day. The request may replace it, or add one if both name an index.
     let is_replacement = of_pool.iter().any(|other| other.index == request.index);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::pool::PoolUid;
+use quartermaster_core::domain::slave::transient::host_of;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
@@ -13,7 +13,7 @@ use super::sheet::{Cell, text};
 use crate::native::schema::{
     COUNTER_SUBJECT_PREFIX, DENIED_SUBJECT_PREFIX, MissingData, MissingReason, Topic, UNCOUNTED_SUBJECT_PREFIX,
 };
-use crate::native::views::pool::pool_name;
+use crate::native::views::accounting::{name_of, settle_command};
 
 /// Maximum number of entries in a response.
 const MAX_LISTED: usize = 10_000;
@@ -41,17 +41,38 @@ fn entry(state: &State, shortfall: &Shortfall<'_>) -> MissingData {
         to: shortfall.days.to.into(),
         path: shortfall.notice.map(|notice| notice.key.subject.to_string()),
         detail: shortfall.notice.map(|notice| notice.detail.to_string()),
+        holds_final: shortfall.holds_final(state),
+        settle_with: settle_with(state, shortfall),
     }
 }
 
-pub(super) fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
-    Some(pool_name(state, pool?)?.to_string())
+/// Returns the command that settles an entry, unless it is closed.
+fn settle_with(state: &State, shortfall: &Shortfall<'_>) -> Option<String> {
+    let slave = shortfall.slave;
+    Some(match shortfall.reason {
+        MissingReason::Forgotten => return None,
+        // Settling the days of a retired host would have to be repeated for each bill.
+        MissingReason::Silent if state.slaves.get(slave).is_some_and(|slave| is_silent(state, slave)) => {
+            with_name("quartermaster slave forget", slave, "")
+        }
+        MissingReason::Silent if !state.rules.has_settlements() => {
+            with_name("quartermaster agent forget", host_of(slave).unwrap_or(slave), "")
+        }
+        _ => settle_command(state, shortfall.pool(state), shortfall.days.into()),
+    })
 }
 
 /// Returns the CSV cell that lists these entries, as in `web-1 (gap), web-2 (silent)`.
 pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Cell {
     let mut entries: Vec<_> = entries.into_iter().collect();
-    entries.sort_by_key(|entry| (!entry.is_loss(), entry.reason == MissingReason::Silent));
+    entries.sort_by_key(|entry| {
+        (
+            !entry.is_loss(),
+            !entry.holds_final,
+            entry.reason == MissingReason::Forgotten,
+            entry.reason == MissingReason::Silent,
+        )
+    });
     let slaves: Vec<String> = entries.iter().map(|entry| format!("{} ({})", entry.slave, entry.reason)).collect();
 
     let (mut listed, count) = missing_data::first_names(slaves.iter().map(String::as_str), MAX_SLAVES_PER_CELL);
@@ -115,8 +136,8 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
         MissingReason::Gap if !shortfall.is_loss() => {
             "if logs were shipped in that time, add an estimate with `usage adjust`"
         }
-        MissingReason::Gap | MissingReason::Other => {
-            "settle each of these days with `usage adjust`, which can add an estimate"
+        MissingReason::Gap | MissingReason::Forgotten | MissingReason::Other => {
+            "set the right figure with `usage adjust`, or accept the loss with the command in the statement"
         }
     };
     (text, Advice::new(step, &recent_statement(state)))

@@ -3,8 +3,9 @@
 //! A period's coverage lists which days are unknown, provisional or final, so that the reader of a bill knows how far
 //! to rely on it.
 
-use quartermaster_core::domain::accounting::late_usage::has_refusal;
+use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::day_state;
@@ -98,16 +99,23 @@ impl<'a> CoverageNotes<'a> {
     }
 
     /// Returns the coverage of the volume. Days before `kept_from` count as unknown, because the requested grouping,
-    /// such as by index, is not retained for them.
-    pub(in crate::native) fn of_volume(&mut self, kept_from: Day) -> PeriodCoverage {
+    /// such as by index, is not retained for them. Notes mention only the pools that the caller `may_see`.
+    pub(in crate::native) fn of_volume(
+        &mut self,
+        kept_from: Day,
+        may_see: impl Fn(Option<PoolUid>) -> bool,
+    ) -> PeriodCoverage {
         let state = self.state;
         let days: Vec<Day> = self.period.volume_days(state).filter(|day| *day >= kept_from).collect();
 
-        let refused: Vec<Date> =
-            self.period.recent_days(state).filter(|day| has_refusal(state, *day)).map(Date::from).collect();
-        if !refused.is_empty() {
+        let refusals = || late_usage::refused(state, self.period.from, self.period.to);
+        let mut refused: Vec<Date> = refusals().map(|one| one.day.into()).collect();
+        let mut visible: Vec<Date> = refusals().filter(|one| may_see(one.pool)).map(|one| one.day.into()).collect();
+        refused.dedup();
+        visible.dedup();
+        if !visible.is_empty() {
             self.notes
-                .push(format!("Volume may be missing for {}, because late usage was refused.", days_text(&refused)));
+                .push(format!("Volume may be missing for {}, because late usage was refused.", days_text(&visible)));
         }
         self.coverage("Volume", &days, &refused, |day| day_state::of_volume(state, day))
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::command::{Class, CommandKind};
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::state::State;
 use quartermaster_replica::{PageBack, Replica};
 
 use super::properties::{Kind, Properties};
@@ -34,12 +35,12 @@ struct Change {
 
 impl Changes {
     /// Adds a record of the page.
-    pub(super) fn add(&mut self, stored: &StoredRecord) -> Result<()> {
+    pub(super) fn add(&mut self, stored: &StoredRecord, state: &State) -> Result<()> {
         let Some((kind, events)) = events_of(stored)? else { return Ok(()) };
         let creates = matches!(kind, CommandKind::CreatePool | CommandKind::CreateUser);
         for event in &events {
             if self.0.len() < MAX_CHANGES
-                && let Some(after) = Properties::set_by(event)
+                && let Some(after) = Properties::set_by(event, state)
             {
                 let is_new = creates || matches!(event, Event::PoolCreated { .. });
                 // A new object has no old values, and `Standalone` values are shown without a comparison.
@@ -51,7 +52,7 @@ impl Changes {
     }
 
     /// Returns a line for each changed object, by record number.
-    pub(super) async fn describe(mut self, replica: &Replica) -> Result<BTreeMap<String, Vec<String>>> {
+    pub(super) async fn describe(mut self, replica: &Replica, state: &State) -> Result<BTreeMap<String, Vec<String>>> {
         // Search backwards until every change has its old values. Beyond the limits, only new values are shown.
         // `before` is the oldest record read so far, and is unbounded at first.
         let mut before = u64::MAX;
@@ -66,7 +67,7 @@ impl Changes {
                 break;
             }
             for stored in &earlier {
-                self.take_old_values(stored)?;
+                self.take_old_values(stored, state)?;
                 before = stored.seq;
                 bytes += stored.bytes.len();
             }
@@ -87,10 +88,10 @@ impl Changes {
     }
 
     /// Completes the later changes of a record's objects. Records must be passed newest first.
-    fn take_old_values(&mut self, stored: &StoredRecord) -> Result<()> {
+    fn take_old_values(&mut self, stored: &StoredRecord, state: &State) -> Result<()> {
         let Some((_, events)) = events_of(stored)? else { return Ok(()) };
         // An event may set an object's values, or reset them, as a deletion does. The latest such event counts.
-        let all = events.iter().rev().flat_map(|event| [Properties::set_by(event), Properties::reset_by(event)]);
+        let all = events.iter().rev().flat_map(|event| [Properties::set_by(event, state), Properties::reset_by(event)]);
         for old in all.flatten() {
             for change in &mut self.0 {
                 if change.needs_old_values && change.seq > stored.seq && change.after.is_same_object(&old) {

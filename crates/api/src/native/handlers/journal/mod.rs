@@ -193,12 +193,13 @@ async fn newest(call: &Call, filter: &Filter, mut page: PageBuilder) -> Result {
             let count_before = page.records.len();
             page.offer(stored, filter, &view.state, &call.cx.replica).await?;
             if wants_changes && page.records.len() > count_before {
-                changes.add(stored)?;
+                changes.add(stored, &view.state)?;
             }
         }
     }
 
-    page.changes = changes.describe(&call.cx.replica).await?;
+    let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    page.changes = changes.describe(&call.cx.replica, &view.state).await?;
     page.records.reverse();
     // No record precedes position 1, so that value tells the client that there are no more pages.
     page.previous = Some(if previous > first { previous } else { 1 });

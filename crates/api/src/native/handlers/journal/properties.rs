@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quartermaster_core::domain::accounting::correction::UsageCorrected;
+use quartermaster_core::domain::accounting::settlement::{Days, SettleUsage};
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::event::Event;
@@ -10,13 +12,16 @@ use quartermaster_core::domain::gate::policy::GatePolicy;
 use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::pattern;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::slave::label;
 use quartermaster_presentation::convert::seat_rules;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_presentation::settings::SETTINGS;
 use quartermaster_types::{duration, quantity};
 use serde_json::json;
 
+use crate::native::schema::Statement;
 use crate::native::views;
 use crate::native::views::seat::shown_order;
 
@@ -68,7 +73,7 @@ impl Properties {
 
     /// Returns the values that an event sets, or `None` for an event that needs no description beyond its command and
     /// its object's name.
-    pub(super) fn set_by(event: &Event) -> Option<Properties> {
+    pub(super) fn set_by(event: &Event, state: &State) -> Option<Properties> {
         Some(match event {
             Event::PoolCreated { name, quota, members, description, .. }
             | Event::PoolEdited { name, quota, members, description } => {
@@ -111,6 +116,17 @@ impl Properties {
                 standalone("backups").text("every", duration::format(*every_ms)).text("keep", keep)
             }
             Event::Seat(event) => seats(event)?,
+            Event::UsageAdjusted(adjustment) => {
+                let shown = views::accounting::usage_adjustment(adjustment);
+                standalone(shown.pool.as_deref().unwrap_or(Statement::NO_POOL))
+                    .text("adjustment", if shown.bytes == 0 { "removed".to_owned() } else { shown.change() })
+                    .text("index", shown.index.as_deref().unwrap_or_default())
+                    .text("on", shown.day)
+            }
+            Event::UsageSettled(SettleUsage { days, pool }) => {
+                standalone(pool.as_deref().unwrap_or(Statement::NO_POOL)).text("settled", days_text(*days))
+            }
+            Event::UsageCorrected(event) => correction(event, state),
             _other => return None,
         })
     }
@@ -158,6 +174,26 @@ impl Properties {
 
 fn standalone(name: &str) -> Properties {
     Properties::new(Kind::Standalone, name)
+}
+
+fn days_text(Days { from, to }: Days) -> String {
+    if from == to { from.to_string() } else { format!("{from} to {to}") }
+}
+
+fn correction(event: &UsageCorrected, state: &State) -> Properties {
+    let slaves: BTreeSet<String> = event.usage.iter().map(|(one, _)| label(state, &one.slave).to_owned()).collect();
+    let pool_name = |pool| views::accounting::name_of(state, pool).unwrap_or_else(|| Statement::NO_POOL.to_owned());
+    let days = event.usage.iter().map(|(one, _)| one.day);
+    let days = days.clone().min().zip(days.max()).map(|(from, to)| days_text(Days { from, to }));
+    let reported = event.usage.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
+
+    standalone(&listed("usage of", slaves.iter()).unwrap_or_else(|| "usage".to_owned()))
+        .text("corrections", if event.set.is_none() && event.move_to.is_none() { "removed" } else { "" })
+        .text("set to", event.set.map(quantity::human).unwrap_or_default())
+        .text("moved to", event.move_to.map(|pool| pool_name(Some(pool))).unwrap_or_default())
+        .text("on", days.unwrap_or_default())
+        .text("reported", quantity::human(reported))
+        .names("in", event.usage.iter().map(|(one, _)| one.pool).collect::<BTreeSet<_>>().into_iter().map(pool_name))
 }
 
 fn gate(pool: &str, policy: GatePolicy) -> Properties {

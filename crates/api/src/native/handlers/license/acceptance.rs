@@ -42,7 +42,7 @@ pub(in crate::native) async fn accept(call: &mut Call) -> Result {
     warnings.extend(unaccepted_neighbors(state, &licenses));
     let mut items = Vec::new();
     if call.caller().may(Right::View) {
-        items = with_recent_use(state, &licenses);
+        items = with_recent_use(&reply.view, &licenses);
         warnings.extend(shortage(&items));
     } else {
         warnings.push("the amounts that remain need the `view` permission".to_owned());

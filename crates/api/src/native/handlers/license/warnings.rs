@@ -112,7 +112,7 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         .and_then(|text| LicenseId::from_hex(text).ok())
         .and_then(|id| state.licensing.licenses.get(&id));
     let renewed = renewed.filter(|license| license.expires != NEVER && call.caller().may(Right::View));
-    let renewed = renewed.and_then(|license| with_recent_use(state, &[license]).pop());
+    let renewed = renewed.and_then(|license| with_recent_use(&preview.after, &[license]).pop());
     Ok(Response::ok(&schema::LicenseWarnings { added, warnings, refused, renewed }))
 }
 

@@ -12,7 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hyper::StatusCode;
 use quartermaster_core::domain::accounting::figure;
+use quartermaster_core::domain::accounting::withdrawal::Meter;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::{Name, SlaveId};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Pool, Quota};
 use quartermaster_core::domain::slave::pattern;
@@ -179,6 +181,8 @@ fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<Str
 fn to_schema(state: &State, view: &PoolView<'_>) -> schema::Pool {
     let pool = view.pool;
     let billed = figure::billed_to_pool(state, state.calendar.today, Some(pool.uid), view.used_bytes);
+    let reported = DayUse { used_bytes: view.used_bytes, quota_bytes: view.effective_quota_bytes };
+    let counted = figure::counted(state, state.calendar.today, &Meter::Pool(pool.uid), reported).used_bytes;
     schema::Pool {
         name: pool.name.to_string(),
         stack: pool.stack.to_string(),
@@ -187,6 +191,7 @@ fn to_schema(state: &State, view: &PoolView<'_>) -> schema::Pool {
         effective_quota_bytes: view.effective_quota_bytes,
         used_bytes: view.used_bytes,
         adjusted_bytes: (billed != view.used_bytes).then_some(billed),
+        counted_bytes: (counted != view.used_bytes).then_some(counted),
         state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
         gate: state.rules.has_gates().then(|| gate::view(state, pool)),
         slaves: pool.members.written(),

@@ -9,6 +9,7 @@
 pub(in crate::native) mod notice;
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::EditSlave;
@@ -72,7 +73,7 @@ fn one(state: &State, id: &str) -> Result {
 
 fn respond(state: &State, view: SlaveView<'_>) -> Response {
     let etag = view.slave.version(state).map(quoted);
-    write::slave_reply(&slave(view)).with_etag(etag.as_ref())
+    write::slave_reply(&slave(state, view)).with_etag(etag.as_ref())
 }
 
 /// Returns a slave's label, unless that is its GUID.
@@ -106,19 +107,23 @@ pub(in crate::native) fn list(call: &Call) -> Result {
         })?;
         let limit = list::sorted(call, sort)?.unwrap_or_default();
         let (first, total) = filter.sorted(state, (order, descending), limit);
-        return Ok(list::top(first.into_iter().map(slave), total));
+        return Ok(list::top(first.into_iter().map(|found| slave(state, found)), total));
     }
 
     let is_unfiltered =
         filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
     let total = (is_unfiltered && filter.within.is_none() && reported_before.is_none()).then(|| state.slaves.len());
     list::response(call, total, move |view, after, limit| {
-        Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
+        Rows::collect(
+            filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(&view.state, found)))),
+            limit,
+        )
     })
 }
 
-fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
+fn slave(state: &State, view: SlaveView<'_>) -> schema::QuickSlave {
     let slave = view.slave;
+    let billed = figure::billed_to_slave(state, state.calendar.today, &slave.id, view.used_bytes);
     schema::QuickSlave {
         slave: slave.id.clone(),
         label: slave.label.clone(),
@@ -136,6 +141,7 @@ fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
         last_report: slave.last_report.to_string(),
         silent: view.status == SlaveStatus::Silent,
         levels: view.levels.iter().map(|level| (level.name.clone(), level.value)).collect(),
+        adjusted_bytes: (billed != view.used_bytes).then_some(billed),
     }
 }
 

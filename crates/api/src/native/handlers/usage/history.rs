@@ -12,11 +12,13 @@
 use std::cmp::Reverse;
 
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::accounting::correction;
+use quartermaster_core::domain::accounting::adjustment::{self, Target};
+use quartermaster_core::domain::accounting::{correction, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::time::Day;
+use quartermaster_core::domain::usage::placement::expected_pool;
 use quartermaster_core::projection::accounting::day_state;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::select::smallest;
@@ -61,6 +63,9 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     let days = (from.0..=to.0)
         .map(Day)
         .filter_map(|day| usage_day(call, breakdown, day, state_of(day), name.as_deref(), limit));
+    let slave = name.as_deref().filter(|_| breakdown.by == By::Slave);
+    let pool = name.as_deref().filter(|_| breakdown.by == By::Pool).or_else(|| pool_param(call));
+    let (corrections, adjustments) = changes_of(breakdown, Period { from, to }, slave, pool);
     Ok(Response::ok(&schema::UsageHistory {
         from: from.into(),
         to: to.into(),
@@ -68,23 +73,47 @@ pub(in crate::native) fn days(call: &Call) -> Result {
         kept_from: Some(kept_from.into()),
         days: days.collect(),
         states: period::states(breakdown.state, Period { from, to }, state_of),
-        unadjusted_days: unadjusted(breakdown, from.0..=to.0),
-        corrections: corrections(call, breakdown, Period { from, to }, name.as_deref()),
+        unadjusted_days: unadjusted(breakdown, (from.0..=to.0).filter(|day| may_affect(breakdown, slave, Day(*day)))),
+        corrections,
+        adjustments,
     }))
 }
 
-/// Returns the corrections of the slave or the pool that a request names. Without a name, they would be too many.
-fn corrections(call: &Call, breakdown: Breakdown<'_>, period: Period, name: Option<&str>) -> Vec<UsageAdjustment> {
-    let slave = name.filter(|_| breakdown.by == By::Slave);
-    let pool = name.filter(|_| breakdown.by == By::Pool).or_else(|| pool_param(call));
+/// Returns false if a request names a slave whose pool has no change that its figure leaves out.
+fn may_affect(breakdown: Breakdown<'_>, slave: Option<&str>, day: Day) -> bool {
+    let pool = slave.and_then(|slave| expected_pool(breakdown.state, slave, day));
+    pool.is_none_or(|pool| Breakdown { pools: Some(&[pool]), ..breakdown }.omits_adjustments(day))
+}
+
+/// Returns the corrections of the slave or the pool that a request names, and that pool's adjustments and late usage.
+/// Without a name, they would be too many.
+fn changes_of(
+    breakdown: Breakdown<'_>,
+    Period { from, to }: Period,
+    slave: Option<&str>,
+    pool: Option<&str>,
+) -> (Vec<UsageAdjustment>, Vec<UsageAdjustment>) {
     if slave.is_none() && pool.is_none() {
-        return Vec::new();
+        return (Vec::new(), Vec::new());
     }
 
-    let all = correction::effects(breakdown.state, period.from, period.to);
-    let visible = all.filter(|one| breakdown.includes(one.target.pool) && slave.is_none_or(|slave| one.slave == slave));
-    let converted = visible.map(|effect| views::correction(breakdown.state, effect));
-    converted.filter(|one| pool.is_none() || one.pool.as_deref() == pool).collect()
+    let state = breakdown.state;
+    let is_visible = |target: &Target| {
+        breakdown.includes(target.pool) && (pool.is_none() || views::name_of(state, target.pool).as_deref() == pool)
+    };
+    let effects = correction::effects(state, from, to);
+    let effects = effects.filter(|one| slave.is_none_or(|slave| one.slave == slave) && is_visible(&one.target));
+
+    let mut adjustments = Vec::new();
+    if slave.is_none() {
+        let late = late_usage::counted(state, from, to).filter(|one| is_visible(&one.target));
+        adjustments.extend(late.map(|one| views::counted_usage(state, one)));
+        adjustments.extend(
+            adjustment::between(state, from, to).filter(|one| is_visible(&one.target)).map(views::usage_adjustment),
+        );
+        adjustments.sort_by_key(|one| one.day);
+    }
+    (effects.map(|effect| views::correction(state, &effect)).collect(), adjustments)
 }
 
 /// Returns the largest users of a period.
@@ -177,6 +206,7 @@ pub(in crate::native) fn top(call: &Call) -> Result {
         peak_bytes: row.peak().map(|(_, bytes)| bytes),
         peak_day: row.peak().map(|(day, _)| day.into()),
         before_bytes: row.week_before(day),
+        reported_bytes: Some(row.reported_bytes).filter(|reported| *reported != row.used_bytes),
         name: row.name,
     });
 
@@ -190,8 +220,16 @@ pub(in crate::native) fn top(call: &Call) -> Result {
         over,
         kept_from,
         rows: rows.collect(),
+        reported_bytes: reported_bytes(breakdown, day, bytes),
+        billed_bytes: breakdown.billed_bytes(day),
         unadjusted_days: unadjusted(breakdown, day.back(top::DAYS).0..=day.0),
     }))
+}
+
+/// Returns the reported total of a day, unless it equals these `bytes`.
+fn reported_bytes(breakdown: Breakdown<'_>, day: Day, bytes: u64) -> Option<u64> {
+    let reported = breakdown.is_adjusted(day).then(|| breakdown.reported_totals(day).unwrap_or_default());
+    reported.map(|totals| breakdown.bytes(&totals)).filter(|reported| *reported != bytes)
 }
 
 fn permille(part: u64, total: u64) -> u64 {
@@ -289,10 +327,10 @@ fn usage_day(
     let (quota_bytes, over) = quota(call, breakdown, day).unzip();
 
     let bytes = breakdown.bytes(&totals);
-    let reported = breakdown.is_adjusted(day).then(|| breakdown.reported_totals(day).unwrap_or_default());
     Some(schema::UsageDay {
         state: Some(state),
-        reported_bytes: reported.map(|totals| breakdown.bytes(&totals)).filter(|reported| *reported != bytes),
+        reported_bytes: reported_bytes(breakdown, day, bytes),
+        billed_bytes: breakdown.billed_bytes(day),
         day: day.into(),
         closed: day < breakdown.state.calendar.today,
         bytes,

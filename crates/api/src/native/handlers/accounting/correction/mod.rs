@@ -3,6 +3,7 @@
 //! The state machine has no usage by slave for closed days, so `selection` looks it up for the command. `result`
 //! describes the state after the command.
 
+mod figure;
 mod result;
 mod selection;
 

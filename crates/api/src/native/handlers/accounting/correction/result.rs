@@ -45,13 +45,7 @@ pub(super) fn describe(
         });
     }
 
-    let open_days: BTreeSet<Day> =
-        pools.iter().map(|(day, _)| *day).filter(|day| *day >= state.calendar.oldest()).collect();
-    if !request.undo && !open_days.is_empty() {
-        let open_days: Vec<Date> = open_days.into_iter().map(Date::from).collect();
-        let open_days = days_text(&open_days);
-        notes.push(format!("Further reports for {open_days} count on top. If any arrive, repeat this correction."));
-    }
+    notes.extend(further_reports(state, request, usage));
     if request.move_to.is_some() && days.iter().any(|day| day.warning == Some(CorrectedWarning::Stands)) {
         notes.push("A move changes the bill, but neither withdraws nor adds a warning.".to_owned());
     }
@@ -60,6 +54,25 @@ pub(super) fn describe(
 
     let of_pools = pools.iter().flat_map(|(day, pool)| adjustment::of_pool(state, *day, *pool));
     CorrectedUsage { days, adjustments: of_pools.map(usage_adjustment).collect(), notes }
+}
+
+/// Says how reports that may still arrive will count.
+fn further_reports(state: &State, request: &NewCorrection, usage: &[(SlaveDay, u64)]) -> Option<String> {
+    let estimate = |one: &SlaveDay| correction::get(state, one)?.set.as_ref().filter(|set| set.is_estimate());
+    if request.set_bytes.is_some() && usage.iter().all(|(one, _)| estimate(one).is_some()) {
+        return Some("This is an estimate. If reports arrive, the day is billed the greater of the two.".to_owned());
+    }
+
+    let days: BTreeSet<Day> = usage.iter().map(|(one, _)| one.day).collect();
+    let open_days: Vec<Date> = days.range(state.calendar.oldest()..).copied().map(Date::from).collect();
+    if request.undo || open_days.is_empty() {
+        return None;
+    }
+    let open_days = days_text(&open_days);
+    Some(match request.set_bytes {
+        Some(_) => format!("Further reports for {open_days} count on top of this figure."),
+        None => format!("Further reports for {open_days} stay in their own pool. If any arrive, repeat this move."),
+    })
 }
 
 /// Returns what has become of a pool's warning, if its reports have exceeded its quota.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use quartermaster_core::domain::accounting::adjustment;
-use quartermaster_core::domain::accounting::correction::{self, MAX_CORRECTIONS_PER_COMMAND, SlaveDay};
+use quartermaster_core::domain::accounting::correction::{self, Correction, MAX_CORRECTIONS_PER_COMMAND, SlaveDay};
+use quartermaster_core::domain::accounting::{adjustment, silence};
 use quartermaster_core::domain::name::{SlaveId, check_name};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::spelling::known_as;
@@ -14,14 +14,15 @@ use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::usage::day::first_kept;
 use quartermaster_core::domain::usage::placement::expected_pool;
 use quartermaster_core::projection::usage::slave_figures::{SlaveFigures, Unknown};
-use quartermaster_presentation::health::option;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_replica::View;
 
 use super::super::period::day_of;
+use super::figure;
 use crate::error::ApiError;
 use crate::native::handlers::{Result, bad_body, missing};
 use crate::native::schema::{Date, NewCorrection, days_text};
+use crate::native::views::accounting::{name_of, pool_option};
 use crate::native::views::pool::pool_name;
 
 /// Maximum number of patterns in a request. Each is compared with every slave of every day.
@@ -96,9 +97,14 @@ impl Selection {
         }
 
         if request.undo {
-            let all = correction::between(state, from, to).map(|one| (one.usage.clone(), one.reported));
-            let usage: Vec<_> =
-                all.filter(|(one, _)| filter.has_slave(&one.slave) && filter.has_pool(one.pool)).collect();
+            // A pool that was billed for a move has as much reason to undo it as the one that had the usage.
+            let is_in_pool = |one: &Correction| {
+                filter.has_pool(one.usage.pool)
+                    || one.moved.as_ref().is_some_and(|moved| filter.has_pool(Some(moved.to)))
+            };
+            let selected = correction::between(state, from, to)
+                .filter(|one| filter.has_slave(&one.usage.slave) && is_in_pool(one));
+            let usage: Vec<_> = selected.map(|one| (one.usage.clone(), one.reported)).collect();
             check_count(usage.len())?;
             return Ok(Selection { usage, notes: Vec::new() });
         }
@@ -106,12 +112,13 @@ impl Selection {
         check_retained(state, from)?;
         let known = filter.known_slaves()?;
         let mut usage = Vec::new();
+        let mut empty_days = Vec::new();
         let mut crowded_days = Vec::new();
         for day in (from.0..=to.0).map(Day) {
             let figures = SlaveFigures::new(state, &view.usage, day);
-            let mut of_day = reported_on(day, &figures, &filter, &known)?;
-            if request.set_bytes.is_some() {
-                of_day = figure_to_set(day, of_day, &figures, &filter, from == to)?;
+            let of_day = reported_on(day, &figures, &filter, &known)?;
+            if request.set_bytes.is_some() && of_day.is_empty() {
+                empty_days.push(empty_day(day, &figures, &filter));
             }
             usage.extend(of_day.into_iter().filter(|(one, _)| filter.has_pool(one.pool)));
             check_count(usage.len())?;
@@ -119,6 +126,15 @@ impl Selection {
             if !filter.prefixes.is_empty() && !figures.has_all_slaves() {
                 crowded_days.push(Date::from(day));
             }
+        }
+
+        if request.set_bytes.is_some() {
+            figure::check_range(state, &usage, empty_days.len(), (from, to))?;
+            figure::check_repeat(state, &usage)?;
+            for entry in empty_days {
+                usage.extend(entry?.map(|entry| (entry, 0)));
+            }
+            usage.sort();
         }
 
         let mut notes = unused_names(&filter, &usage)?;
@@ -173,36 +189,23 @@ fn reported_on(
     Ok(usage)
 }
 
-/// Checks that a new figure can mean only one entry of a day. If the slave has none, a request for that single day adds
-/// one, whereas a range leaves the day out.
-fn figure_to_set(
-    day: Day,
-    mut usage: BTreeMap<SlaveDay, u64>,
-    figures: &SlaveFigures<'_>,
-    filter: &Filter<'_>,
-    is_single_day: bool,
-) -> Result<BTreeMap<SlaveDay, u64>> {
+/// Returns the entry that a figure adds to a day without usage, or `None` if the slave is unknown.
+fn empty_day(day: Day, figures: &SlaveFigures<'_>, filter: &Filter<'_>) -> Result<Option<SlaveDay>> {
     let state = filter.state;
-    let Some(slave) = filter.named.first() else { return Ok(usage) };
-
-    let pools: Vec<String> =
-        usage.keys().filter(|one| filter.has_pool(one.pool)).map(|one| pool_text(state, one.pool)).collect();
-    if pools.len() > 1 {
-        let pools = pools.join(" and ");
-        return Err(bad_body(format!("slave {slave} had usage {pools} on {day}; choose a pool with --pool")));
+    let Some(slave) = filter.named.first() else { return Ok(None) };
+    let closed = silence::closed_on(state, slave, day);
+    if closed.is_none() && !state.slaves.contains_key(slave) {
+        return Ok(None);
     }
 
-    if usage.is_empty() && is_single_day && state.slaves.contains_key(slave) {
-        let pool = match filter.pool {
-            Some(name) => Some(state.pools.by_name.get(name).ok_or_else(|| missing("pool", name))?.uid),
-            None if day == state.calendar.today => expected_pool(state, slave, day),
-            None => figures.only_pool(slave).ok_or_else(|| {
-                bad_body(format!("slave {slave} had no usage on {day}, and its pool is not known; name it with --pool"))
-            })?,
-        };
-        usage.insert(SlaveDay { day, slave: slave.clone(), pool }, 0);
-    }
-    Ok(usage)
+    let pool = match filter.pool {
+        Some(name) => Some(state.pools.by_name.get(name).ok_or_else(|| missing("pool", name))?.uid),
+        None if day == state.calendar.today => expected_pool(state, slave, day),
+        None => figures.only_pool(slave).or(closed.map(|closed| closed.pool)).ok_or_else(|| {
+            bad_body(format!("slave {slave} had no usage on {day}, and its pool is not known; name it with --pool"))
+        })?,
+    };
+    Ok(Some(SlaveDay { day, slave: slave.clone(), pool }))
 }
 
 /// Returns a note for each name or pattern that selects nothing. Fails for an unknown slave, or if nothing is selected.
@@ -232,20 +235,19 @@ pub(super) fn pool_text(state: &State, pool: Option<PoolUid>) -> String {
 }
 
 fn unknown(state: &State, slave: &str, day: Day, why: Unknown) -> ApiError {
-    let mut pool_option = "--pool POOL".to_owned();
+    let mut pool_argument = "--pool POOL".to_owned();
     let cause = match why {
         Unknown::Bytes => format!("{day} had too many slaves to keep the usage of slave {slave}"),
         Unknown::Pool => format!("it is not known in which pools slave {slave} was counted on {day}"),
         Unknown::LateUsage(pool) => {
-            let name = pool.and_then(|uid| pool_name(state, uid));
-            pool_option = name.map_or_else(|| "--no-pool".to_owned(), |name| option("--pool", name));
+            pool_argument = pool_option(name_of(state, pool).as_deref());
             format!(
                 "{day} has late usage {}, and it is not known how much came from slave {slave}",
                 pool_text(state, pool)
             )
         }
     };
-    use_pool_form(&cause, day, &pool_option)
+    use_pool_form(&cause, day, &pool_argument)
 }
 
 fn use_pool_form(cause: &str, day: Day, pool_option: &str) -> ApiError {

@@ -12,7 +12,6 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
-use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::accounting::statement::Period;
@@ -22,6 +21,7 @@ use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::license::recent_use::RECENT_DAYS;
 use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
 use quartermaster_presentation::convert;
+use quartermaster_replica::View;
 
 use super::super::period::count;
 use super::{PastDemand, daily_percentiles, known_bytes};
@@ -99,10 +99,12 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
 }
 
 /// Describes the expiries of installed licenses with the use of the last weeks, including today's.
-pub(in crate::native) fn with_recent_use(state: &State, licenses: &[&License]) -> Vec<ExpiringLicense> {
-    let today = state.calendar.today;
-    let mut described =
-        describe(&PastDemand::new(state, Period { from: today.back(RECENT_DAYS), to: today }), licenses);
+pub(in crate::native) fn with_recent_use(view: &View, licenses: &[&License]) -> Vec<ExpiringLicense> {
+    let today = view.state.calendar.today;
+    let mut described = describe(
+        &PastDemand::new(&view.state, &view.usage, Period { from: today.back(RECENT_DAYS), to: today }),
+        licenses,
+    );
     for loss in described.iter_mut().flat_map(|license| &mut license.losses) {
         // Without any reported use, the peak is unknown. The use may be on the vendor's own server.
         loss.peak = loss.peak.filter(|peak| *peak > 0);

@@ -14,6 +14,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::accounting::demand::{PastDemand, StackDay, percentile};
+use quartermaster_core::projection::accounting::missing_data::overlaps;
 use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::{self, has_unmet_demand};
 
@@ -38,7 +39,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
     }
 
-    let past = PastDemand::new(state, period);
+    let past = PastDemand::new(state, &call.view().usage, period);
     let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
     let mut gaps = CoverageNotes::new(state, period);
     let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
@@ -46,7 +47,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         within_days,
         from: period.from.into(),
         to: period.to.into(),
-        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from)),
+        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from, |_pool| true)),
         seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&past.seat_time, Unit::Seats)),
         notes: gaps.notes,
         contracts: licenses::contracts(&past, &licenses),
@@ -56,6 +57,10 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         missing_data: Vec::new(),
     };
     renewals.missing_data = missing_data::list(state, &past.missing_data, &mut renewals.notes);
+    if let Some(coverage) = &mut renewals.volume_coverage {
+        let has_open_loss = past.missing_data.iter().any(|shortfall| shortfall.holds_final(state));
+        coverage.is_final &= !has_open_loss && overlaps(state, period).is_empty();
+    }
 
     if !past.stacks.is_empty() {
         renewals.notes.extend(period::provisional_note(state, period));

@@ -39,6 +39,7 @@ const COLUMNS: &[&str] = &[
     "missing_data",
     "overlap_bytes",
     "slave",
+    "deleted",
 ];
 
 pub(super) fn response(statement: &Statement) -> Response {
@@ -93,9 +94,11 @@ impl<'a> Caveats<'a> {
         Caveats { missing_by_pool, overlap_by_pool, unassigned, common_cells }
     }
 
-    fn cells(&self, pool: Option<&'a str>) -> [Cell; 2] {
+    /// Returns the cells of a pool's row. If a deleted pool has the same name, only the first row gets the overlap, so that
+    /// the column adds up.
+    fn cells(&mut self, pool: Option<&'a str>) -> [Cell; 2] {
         let missing = self.missing_by_pool.get(&pool).into_iter().flatten().chain(&self.unassigned);
-        [missing_data::cell(missing.copied()), maybe("overlap_bytes", self.overlap_by_pool.get(&pool))]
+        [missing_data::cell(missing.copied()), maybe("overlap_bytes", self.overlap_by_pool.remove(&pool))]
     }
 }
 
@@ -105,7 +108,7 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
         [value("used_bytes", used), value("reported_bytes", reported.unwrap_or(used))]
     };
 
-    let caveats = Caveats::new(statement);
+    let mut caveats = Caveats::new(statement);
     for pool in &statement.pools {
         let charge =
             charge("pool", pool.name.as_deref().unwrap_or(Statement::NO_POOL), pool.share_ppm, pool.cost_cents);
@@ -115,6 +118,7 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
             value("peak_bytes", pool.peak_bytes),
             value("days_over", pool.days_over),
             text("owner", pool.owner.as_deref().unwrap_or_default()),
+            value("deleted", pool.deleted),
         ];
         sheet.row(
             &[

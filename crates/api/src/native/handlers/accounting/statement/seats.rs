@@ -50,11 +50,18 @@ pub(super) fn add(
         let seats = seat_time.holders(name, &query.paying_groups);
         let workers = worker_time.as_ref().map(|time| time.holders(name, &query.paying_groups));
         let (users, groups) = workers.map(|workers| (workers.users, workers.groups)).unzip();
+        // A group that only grants a role looks like a team, so only the request can say which of a user's groups pay.
+        let is_ambiguous = cost.is_some() && query.paying_groups.is_empty() && seat_time.has_shared_holders(name);
+        if is_ambiguous {
+            let note =
+                "The cost was not split among the groups, because a user is in several. Name the groups that pay.";
+            statement.notes.push(note.to_owned());
+        }
         statement.seat_types.push(StatementSeatType {
             product: name.to_string(),
             held_ms: seats.users.iter().map(|(_, ms)| *ms).fold(0, u64::saturating_add),
             users: rows(seats.users, users, cost),
-            groups: rows(seats.groups, groups, cost),
+            groups: rows(seats.groups, groups, cost.filter(|_| !is_ambiguous)),
             expired_sessions: seat_time.expired_bound_sessions(state, name),
         });
     }

@@ -1,15 +1,15 @@
 //! The part of a statement that says how many bytes each pool or index used, and splits a cost accordingly.
 //!
 //! It also lists what qualifies those figures: adjustments, late usage and overlaps. An owner sees only their own
-//! pools.
+//! pools. An *open* entry of any pool keeps the statement from being final, because each share depends on all of them.
 
 use std::collections::BTreeSet;
 
+use quartermaster_core::domain::accounting::settlement::{self, Days};
 use quartermaster_core::domain::accounting::{adjustment, correction, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::usage::placement::expected_pool;
 use quartermaster_core::projection::accounting::missing_data::{in_period, overlaps, slaves_text};
 use quartermaster_core::projection::accounting::statement::{self, Period};
 use quartermaster_core::projection::usage::Dimension;
@@ -22,7 +22,9 @@ use super::{Call, CoverageNotes, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
 use crate::native::schema::{PossibleOverlap, Statement, StatementIndex, StatementPool};
-use crate::native::views::accounting::{self as views, counted_usage, refused_usage, usage_adjustment};
+use crate::native::views::accounting::{
+    self as views, counted_usage, name_of, refused_usage, settle_command, usage_adjustment,
+};
 
 /// Selects the pools whose details a statement lists.
 struct PoolFilter<'a> {
@@ -33,11 +35,18 @@ struct PoolFilter<'a> {
 }
 
 impl PoolFilter<'_> {
-    fn includes(&self, pool: Option<PoolUid>) -> bool {
+    fn is_in_stack(&self, pool: Option<PoolUid>) -> bool {
         let history = pool.and_then(|pool| self.state.pools.histories.get(&pool));
-        let current = pool.and_then(|pool| self.state.pools.names.get(&pool));
         self.stack.is_none_or(|stack| history.is_some_and(|pool| pool.stack.eq_ignore_ascii_case(stack)))
-            && self.owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
+    }
+
+    fn may_see(&self, pool: Option<PoolUid>) -> bool {
+        let current = pool.and_then(|pool| self.state.pools.names.get(&pool));
+        self.owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
+    }
+
+    fn includes(&self, pool: Option<PoolUid>) -> bool {
+        self.is_in_stack(pool) && self.may_see(pool)
     }
 }
 
@@ -57,8 +66,7 @@ pub(super) fn add(
 
     let filter = PoolFilter { state, stack: query.stack, owned: owned.as_ref() };
     list_adjustments(statement, period, &filter);
-    list_missing_data(statement, period, &filter);
-    list_overlaps(statement, period, &filter);
+    let open_pools = list_entries(statement, period, &filter);
 
     if by == By::Pool {
         statement.pools = pools(state, query, owned.as_ref())?;
@@ -78,14 +86,17 @@ pub(super) fn add(
     statement.used_bytes = rows.iter().map(|(bytes, _)| *bytes).fold(0, u64::saturating_add);
     // Say which days have volume data, unless the statement has only seats.
     if !rows.is_empty() || statement.seat_types.is_empty() {
-        let mut coverage = gaps.of_volume(period.from);
-        if !statement.excluded_adjustments.is_empty() {
-            coverage.is_final = false;
-        }
+        let mut coverage = gaps.of_volume(period.from, |pool| filter.may_see(pool));
+        coverage.is_final &= statement.excluded_adjustments.is_empty() && open_pools.is_empty();
         statement.volume_coverage = Some(coverage);
     }
 
     let notes = &mut statement.notes;
+    if open_pools.iter().any(|pool| filter.may_see(*pool)) {
+        notes.push("This statement is not final until its open entries are settled.".to_owned());
+    } else if !open_pools.is_empty() {
+        notes.push("This statement is not final, because another pool has an open entry.".to_owned());
+    }
     if !rows.is_empty() {
         notes.extend(provisional_note(state, query.period));
     }
@@ -100,10 +111,7 @@ pub(super) fn add(
 
 /// Returns the rows of the pools. `owned` is set if the caller is an owner.
 fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Result<Vec<StatementPool>> {
-    // A deleted pool normally shares the row of its successor with the same name. An owner must not see its usage,
-    // because it may have belonged to somebody else.
-    let merges_deleted = owned.is_none();
-    let mut sums = statement::pools(state, query.period, merges_deleted);
+    let mut sums = statement::pools(state, query.period);
     if let Some(stack) = query.stack {
         let id = stack.to_ascii_lowercase();
         sums.retain(|sum| !id.is_empty() && *sum.stack == *id);
@@ -159,35 +167,46 @@ fn list_adjustments(statement: &mut Statement, period: Period, filter: &PoolFilt
         statement.adjustments.extend(manual.map(usage_adjustment));
 
         let of_slaves = correction::effects(state, day, day).filter(|one| filter.includes(one.target.pool));
-        statement.adjustments.extend(of_slaves.map(|effect| views::correction(state, effect)));
+        statement.adjustments.extend(of_slaves.map(|effect| views::correction(state, &effect)));
 
         let refused = late_usage::refused(state, day, day).filter(|one| filter.includes(one.pool));
         statement.excluded_adjustments.extend(refused_usage(state, refused));
     }
 }
 
-fn list_missing_data(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) {
+/// Lists the missing data and the overlaps. Returns the pools with an open entry, whether or not the caller may see them.
+fn list_entries(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) -> BTreeSet<Option<PoolUid>> {
     let state = filter.state;
-    let shortfalls: Vec<_> =
-        in_period(state, period).filter(|shortfall| filter.includes(shortfall.pool(state))).collect();
+    let mut open_pools: BTreeSet<_> = late_usage::refused(state, period.from, period.to).map(|one| one.pool).collect();
+
+    let mut shortfalls = Vec::new();
+    for shortfall in in_period(state, period) {
+        let pool = shortfall.pool(state);
+        open_pools.extend(shortfall.holds_final(state).then_some(pool));
+        shortfalls.extend(filter.includes(pool).then_some(shortfall));
+    }
+    // A list that is cut must keep what the statement waits for.
+    shortfalls.sort_by_cached_key(|shortfall| !shortfall.holds_final(state));
     statement.missing_data = missing_data::list(state, &shortfalls, &mut statement.notes);
+
+    for ((day, slave), bytes) in overlaps(state, period) {
+        let pool = settlement::pool_of(state, slave, day);
+        open_pools.insert(pool);
+        statement.possible_overlaps.extend(filter.includes(pool).then(|| PossibleOverlap {
+            slave: slave.to_string(),
+            pool: name_of(state, pool),
+            day: day.into(),
+            bytes,
+            settle_with: Some(settle_command(state, pool, Days::only(day))),
+        }));
+    }
+    note_overlaps(statement);
+
+    open_pools.retain(|pool| filter.is_in_stack(*pool));
+    open_pools
 }
 
-fn list_overlaps(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) {
-    let state = filter.state;
-    for ((day, slave), bytes) in overlaps(state, period) {
-        let pool = expected_pool(state, slave, day);
-        if filter.includes(pool) {
-            let pool = missing_data::name_of(state, pool);
-            statement.possible_overlaps.push(PossibleOverlap {
-                slave: slave.to_string(),
-                pool,
-                day: day.into(),
-                bytes,
-            });
-        }
-    }
-
+fn note_overlaps(statement: &mut Statement) {
     let listed = &statement.possible_overlaps;
     if let Some(slaves) = slaves_text(listed.iter().map(|overlap| overlap.slave.as_str())) {
         let bytes = human(listed.iter().map(|overlap| overlap.bytes).fold(0, u64::saturating_add));

@@ -5,7 +5,9 @@
 //! the same day, slave and pool, so a repeat changes nothing, and the corrections of different slaves add up.
 //!
 //! The state does not know what a slave reported on a closed day, so the command carries that. Reports that arrive after
-//! a correction count on top of it.
+//! a correction count on top of it, unless it is an [estimate].
+
+pub(in crate::domain) mod estimate;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::adjustment::{self, MAX_ADJUSTMENTS, MAX_INDEX_CHARS, Target};
 use super::withdrawal::{self, Meter, Withdrawal};
-use super::{Accounting, figure, volume};
+use super::{Accounting, figure, late_usage, settlement, volume};
 use crate::domain::account::right::has_right;
 use crate::domain::account::user::Right;
 use crate::domain::engine::origin::MAX_REASON_CHARS;
@@ -80,7 +82,7 @@ pub struct Author {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Correction {
     pub usage: SlaveDay,
-    /// The reported bytes at the time of the latest command.
+    /// The reported bytes at the time of the latest command, and those that have replaced an estimate since.
     pub reported: u64,
     pub set: Option<Amendment>,
     pub moved: Option<Move>,
@@ -92,6 +94,19 @@ pub struct Amendment {
     pub bytes: i64,
     pub index: Option<Name>,
     pub author: Author,
+    /// `None` before rules version 17.
+    #[serde(skip)]
+    pub basis: Option<Basis>,
+}
+
+/// The figures at the time of an amendment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Basis {
+    /// The figure that was set.
+    figure: u64,
+    /// The bytes that had arrived, including `late`.
+    reported: u64,
+    late: u64,
 }
 
 /// Bytes that are billed to another pool.
@@ -108,6 +123,8 @@ pub struct Effect<'a> {
     pub target: Target,
     pub slave: &'a SlaveId,
     pub bytes: i64,
+    /// The part of `bytes` that counts against the quota.
+    pub counted: i64,
     pub is_move: bool,
     pub author: &'a Author,
 }
@@ -115,8 +132,9 @@ pub struct Effect<'a> {
 /// The sums of a pool's corrections on one day. They are wide enough not to saturate, so a correction can be taken out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Sums {
-    set: i128,
-    moved: i128,
+    billed: i128,
+    counted: i128,
+    estimated: i128,
 }
 
 /// The corrections of the days that are kept.
@@ -127,7 +145,36 @@ pub(super) struct Corrections {
     sums: Map<(Day, Option<PoolUid>), Sums>,
 }
 
+impl Amendment {
+    /// Returns true if the figure was set for a day without usage, and gives way to reports.
+    #[must_use]
+    pub fn is_estimate(&self) -> bool {
+        self.basis.is_some_and(|basis| basis.reported == 0)
+    }
+
+    /// Returns the change that counts against the quota. Late usage never did, so removing it must not make room for
+    /// other slaves. An estimate does not count either, because a replay of the audit records cannot know how much of
+    /// it was left.
+    pub(super) fn counted(&self) -> i64 {
+        match self.basis {
+            Some(_) if self.is_estimate() => 0,
+            Some(basis) if self.bytes < 0 => self.bytes.saturating_add_unsigned(basis.late).min(0),
+            Some(_) | None => self.bytes,
+        }
+    }
+}
+
 impl Correction {
+    /// Returns the bytes that have arrived since a figure was set, given those that the day has now.
+    #[must_use]
+    pub fn reported_since_set(&self, reported: u64) -> u64 {
+        let Some(set) = &self.set else { return 0 };
+        let Some(basis) = set.basis else { return reported.saturating_sub(self.reported) };
+        // Reports in another pool show only in what is left of an estimate.
+        let replaced = if set.is_estimate() { basis.figure.saturating_sub(set.bytes.unsigned_abs()) } else { 0 };
+        reported.saturating_sub(basis.reported).max(replaced)
+    }
+
     /// Returns the slave's bytes after the correction.
     #[must_use]
     pub fn bytes(&self) -> u64 {
@@ -137,16 +184,23 @@ impl Correction {
     /// Returns the changes to pools: the amendment, and then both sides of the move.
     pub fn effects(&self) -> impl Iterator<Item = Effect<'_>> {
         let SlaveDay { day, ref slave, pool } = self.usage;
-        let effect = move |pool, index, bytes, is_move, author| Effect {
-            target: Target { day, pool, index },
+        let set = self.set.iter().map(move |set| Effect {
+            target: Target { day, pool, index: set.index.clone() },
             slave,
-            bytes,
-            is_move,
-            author,
-        };
-        let set = self.set.iter().map(move |set| effect(pool, set.index.clone(), set.bytes, false, &set.author));
+            bytes: set.bytes,
+            counted: set.counted(),
+            is_move: false,
+            author: &set.author,
+        });
         let moved = self.moved.iter().flat_map(move |Move { to, bytes, author }| {
-            [effect(pool, None, -bytes, true, author), effect(Some(*to), None, *bytes, true, author)]
+            [(pool, -bytes), (Some(*to), *bytes)].map(|(pool, bytes)| Effect {
+                target: Target { day, pool, index: None },
+                slave,
+                bytes,
+                counted: 0,
+                is_move: true,
+                author,
+            })
         });
         set.chain(moved).filter(|effect| effect.bytes != 0)
     }
@@ -157,14 +211,21 @@ impl Corrections {
         self.by_slave.len()
     }
 
-    pub(super) fn stored(&self) -> impl Iterator<Item = Arc<Correction>> {
+    pub(super) fn stored(&self) -> impl Iterator<Item = (Arc<Correction>, Option<Basis>)> {
         // The ignored field is rebuilt.
         let Corrections { by_slave, sums: _ } = self;
-        by_slave.values().cloned()
+        by_slave.values().map(|correction| (Arc::clone(correction), correction.set.as_ref().and_then(|set| set.basis)))
+    }
+
+    pub(super) fn load(&mut self, mut correction: Arc<Correction>, basis: Option<Basis>) {
+        if let Some(set) = &mut Arc::make_mut(&mut correction).set {
+            set.basis = basis;
+        }
+        self.insert(correction);
     }
 
     /// Adds a correction whose key is new, unless it changes nothing.
-    pub(super) fn insert(&mut self, correction: Arc<Correction>) {
+    fn insert(&mut self, correction: Arc<Correction>) {
         if correction.set.is_some() || correction.moved.is_some() {
             self.add_to_sums(&correction, 1);
             self.by_slave.insert(correction.usage.clone(), correction);
@@ -178,10 +239,15 @@ impl Corrections {
     }
 
     fn add_to_sums(&mut self, correction: &Correction, sign: i128) {
-        for Effect { target, bytes, is_move, .. } in correction.effects() {
+        let is_estimate = correction.set.as_ref().is_some_and(Amendment::is_estimate);
+        for Effect { target, bytes, counted, is_move, .. } in correction.effects() {
             let key = (target.day, target.pool);
             let mut sums = self.sums.remove(&key).unwrap_or_default();
-            *(if is_move { &mut sums.moved } else { &mut sums.set }) += sign * i128::from(bytes);
+            sums.billed += sign * i128::from(bytes);
+            sums.counted += sign * i128::from(counted);
+            if is_estimate && !is_move {
+                sums.estimated += sign * i128::from(bytes);
+            }
             if sums != Sums::default() {
                 self.sums.insert(key, sums);
             }
@@ -206,6 +272,14 @@ pub fn between(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Corre
     later.take_while(move |correction| correction.usage.day <= to)
 }
 
+/// Returns a slave's corrections on a day, one for each pool.
+pub fn of_slave<'a>(state: &'a State, day: Day, slave: &SlaveId) -> impl Iterator<Item = &'a Correction> + use<'a> {
+    let key = |pool| SlaveDay { day, slave: slave.clone(), pool };
+    let all = &state.accounting.corrections.by_slave;
+    let may_exist = all.get_max().is_some_and(|(last, _)| last.day >= day);
+    may_exist.then(|| all.range(key(None)..=key(Some(PoolUid::MAX)))).into_iter().flatten().map(|(_, one)| &**one)
+}
+
 /// Returns the effects of the corrections of a range of days, in the order of the days.
 pub fn effects(state: &State, from: Day, to: Day) -> impl Iterator<Item = Effect<'_>> {
     between(state, from, to).flat_map(Correction::effects)
@@ -213,18 +287,18 @@ pub fn effects(state: &State, from: Day, to: Day) -> impl Iterator<Item = Effect
 
 /// Returns what corrections add to a pool on a day.
 pub(super) fn sum(state: &State, day: Day, pool: Option<PoolUid>) -> i64 {
-    state.accounting.corrections.sums.get(&(day, pool)).map_or(0, |sums| clamped(sums.set + sums.moved))
+    state.accounting.corrections.sums.get(&(day, pool)).map_or(0, |sums| clamped(sums.billed))
 }
 
 /// Returns the net sum of the amendments in a pool or stack on a day.
 pub(super) fn amended(state: &State, day: Day, meter: &Meter) -> i64 {
     let sums = &state.accounting.corrections.sums;
     if let Meter::Pool(pool) = meter {
-        return sums.get(&(day, Some(*pool))).map_or(0, |sums| clamped(sums.set));
+        return sums.get(&(day, Some(*pool))).map_or(0, |sums| clamped(sums.counted));
     }
 
     let of_day = sums.range((day, None)..).take_while(|((other, _), _)| *other == day);
-    clamped(of_day.filter(|((_, pool), _)| meter.includes(state, *pool)).map(|(_, sums)| sums.set).sum())
+    clamped(of_day.filter(|((_, pool), _)| meter.includes(state, *pool)).map(|(_, sums)| sums.counted).sum())
 }
 
 /// Returns the final days that a correction has changed, each with the time of the latest change.
@@ -338,9 +412,16 @@ fn deficit(before: &State, after: &State, event: &UsageCorrected) -> Option<Defi
 }
 
 pub(in crate::domain) fn corrected(state: &mut State, event: &UsageCorrected) {
+    // A figure settles its day for as long as it stays.
+    let mut figures = Vec::new();
     for (usage, reported) in &event.usage {
         let old = state.accounting.corrections.remove(usage);
-        let new = combine(old.as_deref(), usage, *reported, event);
+        let new = combine(state, old.as_deref(), usage, *reported, event);
+
+        let settles = |correction: &Correction| correction.set.as_ref().is_some_and(|set| set.basis.is_some());
+        if (event.set.is_some() && settles(&new)) || (old.as_deref().is_some_and(settles) && !settles(&new)) {
+            figures.push(usage);
+        }
 
         let amounts = |correction: &Correction| Vec::from_iter(correction.effects().map(|one| (one.target, one.bytes)));
         if usage.day < state.calendar.oldest() && old.as_deref().map(amounts).unwrap_or_default() != amounts(&new) {
@@ -349,13 +430,20 @@ pub(in crate::domain) fn corrected(state: &mut State, event: &UsageCorrected) {
         state.accounting.corrections.insert(Arc::new(new));
     }
 
+    settlement::mark_slaves(state, &figures, event.set.is_some());
     for entry in &event.withdrawals {
         withdrawal::store(state, entry.clone());
     }
 }
 
 /// Applies an event to the correction of one slave's day. A move keeps the earlier amendment, and the reverse.
-fn combine(old: Option<&Correction>, usage: &SlaveDay, reported: u64, event: &UsageCorrected) -> Correction {
+fn combine(
+    state: &State,
+    old: Option<&Correction>,
+    usage: &SlaveDay,
+    reported: u64,
+    event: &UsageCorrected,
+) -> Correction {
     let mut new = Correction { usage: usage.clone(), reported, set: None, moved: None };
     if event.set.is_none() && event.move_to.is_none() {
         return new;
@@ -371,7 +459,10 @@ fn combine(old: Option<&Correction>, usage: &SlaveDay, reported: u64, event: &Us
         let bytes = clamped(i128::from(figure) - i128::from(reported));
         let same = new.set.take().filter(|set| set.bytes == bytes && set.index == event.index);
         let author = author(same.as_ref().map(|set| &set.author));
-        new.set = (bytes != 0).then(|| Amendment { bytes, index: event.index.clone(), author });
+        let basis = Basis { figure, reported, late: late_usage::of_slave(state, usage) };
+        let basis = state.rules.keeps_set_figures().then_some(basis);
+        new.set =
+            (bytes != 0 || basis.is_some()).then(|| Amendment { bytes, index: event.index.clone(), author, basis });
     }
 
     let earlier = old.and_then(|old| old.moved.as_ref());
@@ -408,10 +499,11 @@ pub(super) fn redate(accounting: &mut Accounting, wrong: WrongDays) {
         later.usage.day = wrong.right_date(later.usage.day);
         if let Some(earlier) = accounting.corrections.remove(&later.usage).map(Arc::unwrap_or_clone) {
             later.reported = later.reported.saturating_add(earlier.reported);
-            later.set = [later.set, earlier.set]
-                .into_iter()
-                .flatten()
-                .reduce(|sum, set| Amendment { bytes: clamped(i128::from(sum.bytes) + i128::from(set.bytes)), ..sum });
+            later.set = [later.set, earlier.set].into_iter().flatten().reduce(|sum, set| Amendment {
+                bytes: clamped(i128::from(sum.bytes) + i128::from(set.bytes)),
+                basis: None,
+                ..sum
+            });
             later.moved = [later.moved, earlier.moved]
                 .into_iter()
                 .flatten()
