@@ -1292,13 +1292,16 @@ tests:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: shop, slave: shop-1, slave_name: shop-1, reason: gap }
             exp_annotations: { summary: "Slave shop-1 lacks usage data (gap)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
       - { eval_time: 65m, alertname: UsageDataMissing, exp_alerts: [] }
-  # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
+  # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days, and n3's is halfway through six days.
   - name: certificates
     interval: 1m
     input_series:
       - { series: 'quartermaster_tls_certificate_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",use="server"}', values: '5400x100' }
       - { series: 'quartermaster_tls_certificate_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",use="peer"}', values: '1728000x100' }
       - { series: 'quartermaster_tls_certificate_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n2",use="server"}', values: '1728000x100' }
+      - { series: 'quartermaster_tls_certificate_start_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",use="server"}', values: '-500000x100' }
+      - { series: 'quartermaster_tls_certificate_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n3",use="server"}', values: '259200x100' }
+      - { series: 'quartermaster_tls_certificate_start_timestamp_seconds{job="quartermaster",cluster="c1",instance="n3",use="server"}', values: '-259200x100' }
     alert_rule_test:
       - eval_time: 70m
         alertname: CertificateExpiresSoon

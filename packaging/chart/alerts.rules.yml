@@ -65,7 +65,7 @@ groups:
       - record: quartermaster:attention:uncovered
         expr: >-
           group by (job, cluster, namespace, service, kind, name, topic) (
-            quartermaster_attention{kind!~"agent_problem|backup_old|certificates_ending|disk_nearly_full|license_expired|license_expiring|license_window|limit_exceeded|missing_data|no_backup|no_majority|no_seat_free|node_behind|node_damaged|node_down|node_not_working|node_overloaded|node_rejected|node_removed|orphan_slave|pool_gate_closed|pool_over_quota|pool_runs_out|pool_violated_slave_count|pool_warning_count|provider_unavailable|seats_paused|slave_silent|source_failing|source_last_warning|source_license_expired|source_license_expiring|source_message|source_over_limit|source_runs_out|source_silent|source_unlicensed|source_violation|stack_over_quota|stack_runs_out|state_differs|time_not_set|token_expiring|two_voters|unlisted_without_quota|violation_ahead"}
+            quartermaster_attention{kind!~"agent_problem|backup_old|certificates_ending|disk_nearly_full|license_expired|license_expiring|license_window|limit_exceeded|missing_data|no_backup|no_majority|no_seat_free|node_behind|node_damaged|node_down|node_not_working|node_overloaded|node_rejected|node_removed|orphan_slave|pool_gate_closed|pool_over_quota|pool_runs_out|pool_violated_slave_count|pool_warning_count|provider_unavailable|seats_paused|slave_silent|source_failing|source_last_warning|source_license_expired|source_license_expiring|source_message|source_over_limit|source_runs_out|source_silent|source_unlicensed|source_violation|stack_over_quota|stack_runs_out|state_differs|time_not_set|tls_cert_ending|token_expired|token_expiring|two_voters|unlisted_without_quota|violation_ahead"}
             unless quartermaster_attention{kind="all_slaves_silent",topic="slave"})
       - record: quartermaster:http_errors:ratio5m
         expr: sum by (job, cluster, namespace, service, dialect) (rate(quartermaster_http_requests_total{code=~"5.."}[5m])) / (sum by (job, cluster, namespace, service, dialect) (rate(quartermaster_http_requests_total[5m])) > 0)
@@ -400,9 +400,8 @@ groups:
             If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
             The slaves that an agent reports for teams, `TEAM@HOST`, do not fall silent; see [AgentSilent](#agentsilent).
 
-            If a slave is gone for good, remove it; its past usage stays in the totals. Send the period's bills first, because
-            statements then no longer say that its data may be missing. A slave that has reported usage today cannot be removed
-            until the license day has ended.
+            If a slave is gone for good, remove it; its past usage stays in the totals. A slave that has reported usage today
+            cannot be removed until the license day has ended.
 
                 quartermaster slave forget SLAVE
                 quartermaster slave forget --silent-for DURATION
@@ -915,14 +914,18 @@ groups:
 
                 quartermaster journal tail --kind lock_out -o json
       - alert: CertificateExpiresSoon
-        expr: quartermaster_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        # A short-lived certificate is always within 14 days of its expiry, so it also has to be in its last quarter.
+        expr: >-
+          quartermaster_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless 3 * (quartermaster_tls_certificate_expiry_timestamp_seconds - time()) > time() - quartermaster_tls_certificate_start_timestamp_seconds
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: The {{ $labels.use }} certificate of {{ or $labels.pod $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#certificateexpiressoon'
           runbook_text: |
-            A certificate expires within 14 days. [Renew](../operate/certificates.md#certificates) it; no restart is needed.
+            A certificate expires within 14 days, and is in the last quarter of its life.
+            [Renew](../operate/certificates.md#certificates) it, or have its own CA renew a `tls_cert`. No restart is needed.
             On Kubernetes, [update the Secret](../operate/kubernetes-maintenance.md#scale-repair-and-renew).
       - alert: TokenExpiresSoon
         expr: min by (job, cluster, namespace, service, token) (quartermaster_token_expiry_timestamp_seconds and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) - time() < 30 * 86400
@@ -930,16 +933,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            API token {{ $labels.token }} is in use and
-            expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
+            API token {{ $labels.token }} {{ if le $value 0.0 }}has expired while in use{{ else }}is in use and
+            expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}{{ end }}
           description: Switch the program to a new token, then revoke this one.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#tokenexpiressoon'
           runbook_text: |
-            An API token that is [in use](accounts.md#use-and-expiry) expires within 30 days, after which the program that uses it
-            will get 401 responses. Use the token's id to look up its user and label, and create a replacement:
+            An API token that is [in use](accounts.md#use-and-expiry) expires within 30 days, or has expired. The program that uses it
+            then gets 401 responses. Use the token's id to look up its user and label, and create a replacement:
 
                 quartermaster token list
-                quartermaster token create --restricted --of USER --label LABEL --ttl DURATION --out FILE
+                quartermaster token create --of USER --label LABEL --ttl DURATION --out FILE
 
             Once `token list` shows that the program uses the new token, run `token revoke` on the old one to resolve the alert. If
             the token's label is `login`, its user only needs to run `quartermaster login` again.
@@ -952,7 +955,7 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#oidcproviderdown'
           runbook_text: |
             A node has been unable to read the keys of an [OpenID Connect](oidc.md#when-the-provider-is-down) provider for 15
-            minutes. People may be unable to sign in through it, and jobs will fail to sign in after 24 hours or once the nodes
+            minutes, or lacks its settings. People may be unable to sign in through it, and jobs will fail to sign in after 24 hours or once the nodes
             restart. The alert also fires if the provider has rejected the client secret, which may have expired. To see the cause
             on each node, run:
 

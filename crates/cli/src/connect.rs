@@ -14,7 +14,9 @@ use std::time::Duration;
 use clap::Args;
 use parking_lot::Mutex;
 use quartermaster_agent::AgentSettings;
-use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Discovery, IdToken, Members, Proxy, Secret};
+use quartermaster_client::{
+    AsOf, Client, ClientConfig, Credential, Discovery, IdToken, Members, Proxy, Request, Secret,
+};
 use quartermaster_presentation::health::option;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
@@ -30,6 +32,16 @@ const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
 const MAX_SIGN_OUT_TIME: Duration = Duration::from_secs(2);
 /// Interval at which a job checks whether it has learned new members. The check does no I/O.
 const SAVE_MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What a command uses a context for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// Signs in, and may name a context that does not exist yet.
+    Login,
+    /// Deals with seats. A batch job follows the current context, because it must not fail for lack of a name.
+    Seats,
+    Other,
+}
 
 /// The cluster's addresses and the user's credentials.
 #[derive(Debug, Clone, Args)]
@@ -96,8 +108,8 @@ pub struct ClientOptions {
 }
 
 impl ClientOptions {
-    /// Selects the stored context that provides defaults. Only `login` may name a context that does not exist yet.
-    pub(super) fn with_context(mut self, may_be_new: bool) -> Result<ClientOptions, Failure> {
+    /// Selects the stored context that provides defaults.
+    pub(super) fn with_context(mut self, purpose: Purpose) -> Result<ClientOptions, Failure> {
         let given = self.given_nodes();
         let mut contexts = match Contexts::read() {
             // A command with its own addresses can do without the file.
@@ -111,6 +123,10 @@ impl ClientOptions {
             contexts.by_name.values_mut().for_each(|stored| stored.members = None);
         }
 
+        if purpose != Purpose::Seats && given.is_empty() && self.context_name().is_none() && prompt::is_unattended() {
+            contexts.check_unambiguous()?;
+        }
+
         let nodes = contexts::normalize(given.iter().map(String::as_str));
         let Some(name) = self.context_name().or(contexts.name_for(&nodes).map(String::as_str)) else {
             return Ok(self);
@@ -118,7 +134,7 @@ impl ClientOptions {
 
         // A context applies only if it has all of the given addresses, so that its token goes to no other cluster.
         let stored = match contexts.by_name.get(name) {
-            None if !may_be_new => return Err(contexts::missing(name)),
+            None if purpose != Purpose::Login => return Err(contexts::missing(name)),
             Some(stored) if !stored.has_all(&nodes) && self.has_nodes_from_environment() => {
                 print::say(&format!("warning: {ADDR_VARIABLE}={} overrides context {name}", given.join(",")));
                 None
@@ -406,9 +422,29 @@ impl ClientOptions {
     /// Asks for confirmation only under a stored login. Existing scripts pass credentials, and must not start to be
     /// prompted when they run on a terminal.
     pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
-        let is_stored = self.stored.is_some() && self.user.is_none() && !self.has_secret_file();
-        let skips_prompt = yes || !is_stored || !prompt::is_terminal();
-        self.confirm(question, skips_prompt)
+        self.confirm(question, yes || !self.is_interactive())
+    }
+
+    /// Like [`ClientOptions::confirm_if_signed_in`], but shows a write's warnings before the question, and then sends it.
+    pub(super) async fn send_confirmed(
+        &self,
+        client: &Client,
+        request: Request,
+        question: &str,
+        yes: bool,
+    ) -> Result<(), Failure> {
+        let mut client = client.clone();
+        if !yes && !self.dry_run && self.is_interactive() {
+            client.clone().with_dry_run().send(request.clone()).await?;
+            self.confirm(question, yes)?;
+            client = client.with_warnings(|_| {});
+        }
+        client.send(request).await?;
+        Ok(())
+    }
+
+    fn is_interactive(&self) -> bool {
+        self.stored.is_some() && self.user.is_none() && !self.has_secret_file() && prompt::is_terminal()
     }
 
     /// Returns the options on the command line that select the cluster and the user, quoted for a shell. The proxy is

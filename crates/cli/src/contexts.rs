@@ -46,7 +46,7 @@ pub(super) struct SavedLogin {
     /// Absent after `logout`.
     pub(super) token: Option<String>,
     pub(super) expires: Option<Timestamp>,
-    /// True if the token was never printed or written elsewhere. Versions before 0.4 did not record this.
+    /// True if a person has created the token, and it was not written elsewhere. Versions before 0.4 did not record this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_private: bool,
     /// True if `login` created the token, as opposed to saving one that the user gave it. It may also be false because
@@ -194,6 +194,21 @@ impl Contexts {
     fn write(&self, path: &Path) -> Result<(), Failure> {
         let text = toml::to_string_pretty(self).map_err(|error| Failure::failed(error.to_string()))?;
         replace(path, &text).map_err(|error| files::cannot_write(path, &error))
+    }
+
+    /// Fails if a script could mean one of several logins, because the current one changes with every sign-in. Plain
+    /// HTTP only reaches a node on this machine, such as a demo, so those logins do not count.
+    pub(super) fn check_unambiguous(&self) -> Result<(), Failure> {
+        let counts =
+            |stored: &SavedLogin| stored.is_signed_in() && stored.addr.iter().any(|url| url.starts_with("https:"));
+        let names: Vec<&str> =
+            self.by_name.iter().filter(|(_, stored)| counts(stored)).map(|(name, _)| &**name).collect();
+        if names.len() < 2 {
+            return Ok(());
+        }
+        let message =
+            format!("without a terminal, the command must name one of the saved logins: {}", names.join(", "));
+        Err(Failure::usage(message).hint(format!("add --context NAME, or set {CONTEXT_VARIABLE}")))
     }
 
     /// Returns the context that commands use in this shell when no flag selects one.

@@ -55,7 +55,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use connect::ClientOptions;
+use connect::{ClientOptions, Purpose};
 pub use exit::{Exit, Failure};
 use print::{Format, Output};
 use quartermaster_presentation::build_info;
@@ -305,8 +305,7 @@ impl<S: Server> Cli<S> {
                 return code;
             }
 
-            let allows_new_login = false;
-            return match cli.client.with_context(allows_new_login) {
+            return match cli.client.with_context(Purpose::Seats) {
                 Ok(client) => run.run(&Context { client: client.with_discovery(), out: Output::new(cli.output) }),
                 Err(failure) => {
                     failure.print();
@@ -349,9 +348,12 @@ impl<S: Server> Cli<S> {
             return server.serve(*serve);
         }
 
-        // `with_context` loads a saved login. Only `login` may name one that does not exist yet.
-        let is_login = matches!(command, Command::Login(_));
-        let client = if command.uses_saved_login() { client.with_context(is_login)? } else { client };
+        let purpose = match command {
+            Command::Login(_) => Purpose::Login,
+            Command::Seat(_) => Purpose::Seats,
+            _ => Purpose::Other,
+        };
+        let client = if command.uses_saved_login() { client.with_context(purpose)? } else { client };
         let context = Context { client, out: Output::new(output) };
         let command = match command {
             Command::Agent(agent) if agent.is_daemon() => return agent.run_daemon(&context),
@@ -374,14 +376,14 @@ impl<S: Server> Cli<S> {
 
         runtime.block_on(context.client.sign_out());
         // `login` has saved the members itself, possibly in another context than the one that it started with.
-        if !is_login {
+        if purpose != Purpose::Login {
             context.client.save_members();
         }
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
         // `explain` adapts a failure's hint to the client options. `login` has already done that, with the credentials
         // that it used instead.
-        outcome.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
+        outcome.map_err(|failure| if purpose == Purpose::Login { failure } else { context.client.explain(failure) })
     }
 }
 

@@ -103,6 +103,11 @@ pub(super) fn is_terminal() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
+/// True if no standard stream is a terminal, as under cron or in a CI job.
+pub(super) fn is_unattended() -> bool {
+    !(std::io::stdin().is_terminal() || std::io::stdout().is_terminal() || std::io::stderr().is_terminal())
+}
+
 fn write(text: &str) -> std::io::Result<()> {
     let mut out = std::io::stderr().lock();
     out.write_all(text.as_bytes())?;

@@ -154,8 +154,9 @@ async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> 
         return Err(Problem::bad_input("the new passwords do not match"));
     }
 
-    let call =
-        Call::new(Method::PUT, Url::api("users").join(user).join("password"), json!({"password": new}).to_string());
+    // Whoever generated the one-time password has already decided about the user's tokens.
+    let body = json!({"password": new, "end_tokens": false});
+    let call = Call::new(Method::PUT, Url::api("users").join(user).join("password"), body.to_string());
     Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }.write(&call).await?;
     Ok(new)
 }

@@ -8,8 +8,6 @@ pub const TOKEN_PREFIX: &str = "qm_";
 pub const DISCARDED: &str = "quartermaster-no-password-";
 /// The start of the label with which `license issue` trusts its key. The user's name follows.
 pub const OWN_KEY_LABEL: &str = "license issue by ";
-/// The label of the token that `login` saves, unless `--label` gives another.
-pub const LOGIN_LABEL: &str = "login";
 /// Minimum password length in bytes.
 pub const MIN_PASSWORD_BYTES: usize = 8;
 /// Maximum password length in bytes, which bounds the cost of hashing.

@@ -43,7 +43,7 @@ pub use node::{in_memory, offline};
 pub use read::as_of;
 pub use read::published_state::Readers;
 pub use read::view::View;
-pub use types::{CertificateStatus, Consistency, NodeReport, Page, PageBack, Phase, ShortPast, Unavailable};
+pub use types::{CertificateStatus, Consistency, NodeReport, Page, PageBack, Phase, ShortPast, Unavailable, Validity};
 pub use write::reply::Reply;
 pub use write::rules_version::{check_rules_version, needs_upgrade};
 

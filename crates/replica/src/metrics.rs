@@ -117,6 +117,7 @@ names! {
     RATE_LIMITED = "quartermaster_rate_limited_total";
     DROPPED_LOG_LINES = "quartermaster_dropped_log_lines_total";
     TLS_EXPIRY = "quartermaster_tls_certificate_expiry_timestamp_seconds";
+    TLS_START = "quartermaster_tls_certificate_start_timestamp_seconds";
     TOKEN_EXPIRY = "quartermaster_token_expiry_timestamp_seconds";
     OIDC_SETTINGS = "quartermaster_oidc_settings_info";
     OIDC_PROVIDER_UP = "quartermaster_oidc_provider_up";
@@ -495,7 +496,7 @@ pub const ALL: &[Metric] = &[
         &["cluster"],
     ),
     scraped(HEALTHCHECK, "Whether a health check of this node passes.", &["type", "name"]),
-    scraped(TOKEN_EXPIRY, "Expiry time of an in-use, long-lived API token that expires within 30 days.", &["token"]),
+    scraped(TOKEN_EXPIRY, "Expiry time of an in-use, long-lived API token that expires within 30 days, or has expired.", &["token"]),
     scraped(OIDC_SETTINGS, "Always 1; the label is a hash of this node's OpenID Connect settings.", &["hash"]),
     scraped(
         OIDC_PROVIDER_UP,
@@ -503,6 +504,7 @@ pub const ALL: &[Metric] = &[
         &["provider"],
     ),
     recorded(TLS_EXPIRY, Gauge, "Expiry time of a certificate.").labelled(&["use"], &[]),
+    recorded(TLS_START, Gauge, "Time from which the API certificate is valid.").labelled(&["use"], &[]),
 ];
 
 /// Converts a number to a metric's value. Numbers above 2^53 are rounded, because Prometheus' values are doubles.

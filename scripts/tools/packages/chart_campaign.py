@@ -449,7 +449,7 @@ def disasters(operator: Operator) -> None:
     slave = install(operator, f"{INSTALL} {operator.create_tls_secret()} -f {ROOT}/tests/chart/backups.yaml")
     operator.shell(
         "quartermaster settings set --backup-every 1m",
-        "quartermaster token create --restricted --label jobs --out token",
+        "quartermaster token create --label jobs --out token",
         "kubectl create secret generic quartermaster-client --from-file ca.pem --from-file token",
     )
     operator.run_job("client", "--set 'job.args={journal,verify}'")

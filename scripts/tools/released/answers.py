@@ -53,7 +53,7 @@ def response_differences(recorded: Question, response: Response) -> Iterator[Dif
     elif recorded["path"].startswith(("/livez", "/readyz")):
         yield from view_differences(with_named_checks(old), with_named_checks(new))
     elif recorded["path"].startswith(("/api/v1/", "/nothing")):
-        yield from view_differences(old, new)
+        yield from view_differences(with_sorted_missing_data(old), with_sorted_missing_data(new))
     else:
         yield from differences(old, new)
 
@@ -77,6 +77,13 @@ def grouped(items: list[Item]) -> dict[str, list[Item]]:
 def with_named_checks(health: Any) -> Any:
     """Turns the list of checks into fields, so that a later build can add one."""
     return {**health, "checks": {check["name"]: check for check in health["checks"]}}
+
+
+def with_sorted_missing_data(view: Any) -> Any:
+    """Sorts the missing data of a statement, whose order only says what to settle first."""
+    if not isinstance(view, dict) or not isinstance(view.get("missing_data"), list):
+        return view
+    return {**view, "missing_data": sorted(view["missing_data"], key=lambda entry: (entry["slave"], entry["reason"], entry["from"]))}
 
 
 def table_differences(old: list[str], new: list[str]) -> Iterator[Difference]:

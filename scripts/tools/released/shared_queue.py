@@ -99,5 +99,5 @@ def check(expect: Expect, client: Client) -> None:
 
     # The seat only stays if the state remembers that an API token has obtained its seat token.
     client.add_password("cat", PASSWORD)
-    client.call(204, "PUT", "/api/v1/users/cat/password", {"password": "cat's second password"}, "cat")
+    client.call(204, "PUT", "/api/v1/users/cat/password", {"password": "cat's second password", "end_tokens": False}, "cat")
     expect("the running jobs after a change of password", ["amy-3", "cat-1"], sorted(jobs(client, "held")))

@@ -109,6 +109,6 @@ async fn no_user_or_token_is_named_and_nothing_is_exported_that_a_viewer_cannot_
     let items = estate.get("attention").await["items"].to_string();
     assert!(items.contains("sign in as secretive") && items.contains("of secretive is in use"), "{items}");
     let metrics = estate.cluster.scrape().await;
-    assert_eq!(series(&metrics), ["token_expiring: token"]);
+    assert_eq!(series(&metrics), ["provider_unavailable: cluster", "token_expiring: token"]);
     assert!(!metrics.contains("secretive"), "{metrics}");
 }

@@ -88,7 +88,7 @@ fn without_permission(round: u64, token: &Value) -> Vec<Attempt> {
         ("POST users/{user}/cancel-waiting", victim(), json!({}), 403),
         ("POST tokens", none(), json!({"user": "idx1"}), 403),
         ("DELETE tokens/{id}", token.to_string(), json!({}), 403),
-        ("PUT users/{name}/password", victim(), json!({"password": "another long password"}), 403),
+        ("PUT users/{name}/password", victim(), json!({"password": "another long password", "end_tokens": false}), 403),
     ]
 }
 
@@ -111,7 +111,7 @@ fn with_permission(round: u64) -> Vec<Attempt> {
     // Changes to an account's own credentials have a separate limit, which this test is too short to reach.
     if round == 1 {
         attempts.push(("POST tokens", none(), json!({"user": "idx7"}), 201));
-        attempts.push(("PUT users/{name}/password", own(), json!({"password": PASSWORD}), 204));
+        attempts.push(("PUT users/{name}/password", own(), json!({"password": PASSWORD, "end_tokens": false}), 204));
     }
     attempts
 }

@@ -1,6 +1,7 @@
 //! In-process tests of every API: golden transcripts, the rights of every route, limits over a real socket, and the
 //! absence of secrets in responses.
 
+mod access;
 mod adjustments;
 mod attention;
 mod attention_histories;

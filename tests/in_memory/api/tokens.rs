@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::estate::{DAY, Estate, HOUR, lines};
 use super::fixture::PASSWORD;
 
-async fn create(estate: &Estate, body: Value) -> String {
+pub(super) async fn create(estate: &Estate, body: Value) -> String {
     estate.ask(201, "POST tokens", body).await["token"].as_str().expect("a token").to_owned()
 }
 
@@ -96,7 +96,7 @@ async fn an_expiring_token_is_named_only_to_users_who_may_list_it() {
     assert_eq!(listed("ann").await, ["token_expiring API tokens in use that expire soon: 1"]);
 
     let commands = lines(&estate.get("attention?name=admin").await["items"], &["command"]);
-    assert_eq!(commands, ["quartermaster token create --of admin --label ci --ttl 365d --out FILE"]);
+    assert_eq!(commands, ["quartermaster token create --of admin --unrestricted --label ci --ttl 365d --out FILE"]);
 
     let deadline = async |user, query: &str| {
         let list = estate.ask_as(user, 200, &format!("GET attention?{query}"), json!({})).await;

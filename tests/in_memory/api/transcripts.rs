@@ -20,6 +20,7 @@ use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use quartermaster_api::DialectId;
 use quartermaster_api::response::Response;
+use quartermaster_api::router::Route;
 use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
@@ -70,57 +71,68 @@ fn every_transcript_still_reads_the_same() {
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_lagging_follower_gives_the_leaders_result_for_every_kind_of_write() {
-    let routes = DialectId::ALL.iter().flat_map(|dialect| dialect.router().routes()).filter(|route| !route.reads());
-    let mut untested: BTreeSet<(&str, &str)> = routes.map(|route| (route.method, route.path)).collect();
+/// Returns each transcript with its dialect's folder. Together, they have every route that writes: the last one has a
+/// request for each route that the files lack, most of which are aliases.
+fn every_write() -> Vec<(PathBuf, String)> {
+    let files =
+        dialects().flat_map(|dialect| entries(&dialect)).filter(|file| file.extension().is_some_and(|it| it == "http"));
+    let read =
+        |file: PathBuf| (file.parent().expect("a folder").to_owned(), std::fs::read_to_string(&file).expect("reads"));
+    let mut transcripts: Vec<(PathBuf, String)> = files.map(read).collect();
 
-    for dialect in dialects() {
-        for file in entries(&dialect).filter(|file| file.extension().is_some_and(|it| it == "http")) {
-            let text = std::fs::read_to_string(&file).expect("reads");
-            let leader = play(cluster_for(&dialect, NEWEST_RULES), &text, false).await;
-            let follower = play(cluster_for(&dialect, NEWEST_RULES), &text, true).await;
-            for (expected, found) in leader.exchanges.iter().zip(&follower.exchanges) {
-                assert_eq!(found.response, expected.response, "{}: {}", file.display(), expected.request);
-                untested.retain(|(method, path)| !is_for_route(&expected.request, method, path));
-            }
-        }
-    }
-    assert!(untested.is_empty(), "no transcript has {untested:?}");
+    let requests: Vec<&str> =
+        transcripts.iter().flat_map(|(_, text)| text.lines()).filter(|line| line.contains(" /")).collect();
+    let routes = DialectId::ALL.iter().flat_map(|dialect| dialect.router().routes()).filter(|route| !route.reads());
+    let others = routes.filter(|route| !requests.iter().any(|request| is_for_route(request, route.method, route.path)));
+    let block = |route: &Route| {
+        let path = route.path.replace("{name}", "admin").replace("{id}", "1").replace("{key}", "1");
+        format!("{} {path}\n---\n===\n", route.method)
+    };
+    let others = others.map(block).collect();
+    transcripts.push((PathBuf::new(), others));
+    transcripts
 }
 
-/// The test above shows that the transcripts have every kind of write.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_follower_gives_the_leaders_result_for_every_kind_of_write() {
+    for (dialect, text) in every_write() {
+        let leader = play(cluster_for(&dialect, NEWEST_RULES), &text, false).await;
+        let follower = play(cluster_for(&dialect, NEWEST_RULES), &text, true).await;
+        for (expected, found) in leader.exchanges.iter().zip(&follower.exchanges) {
+            assert_eq!(found.response, expected.response, "{}", expected.request);
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_anonymous_report_names_no_user_whatever_the_journal_contains() {
-    for dialect in dialects() {
-        for file in entries(&dialect).filter(|file| file.extension().is_some_and(|it| it == "http")) {
-            let cluster = cluster_for(&dialect, NEWEST_RULES);
-            let same = Cluster { in_memory: cluster.in_memory.clone(), context: cluster.context.clone() };
-            play(same, &std::fs::read_to_string(&file).expect("reads"), false).await;
+    for (dialect, text) in every_write() {
+        let cluster = cluster_for(&dialect, NEWEST_RULES);
+        let same = Cluster { in_memory: cluster.in_memory.clone(), context: cluster.context.clone() };
+        play(same, &text, false).await;
 
-            // A violation that is withdrawn adds the one note that a person's command causes.
-            let estate = Estate::of(cluster);
-            let today = estate.get("cluster").await["day"].as_str().expect("a day").to_owned();
-            estate.report("loud", 1 << 45).await;
-            let request = json!({"slaves": ["loud"], "from": today, "to": today, "set_bytes": 1});
-            assert_eq!(correct(&estate.cluster, "admin", &request).await.0, 200, "{}", file.display());
-            estate.at(estate.cluster.in_memory.view().state.now.0 - BEGIN + DAY);
+        // A violation that is withdrawn adds the one note that a person's command causes.
+        let estate = Estate::of(cluster);
+        let today = estate.get("cluster").await["day"].as_str().expect("a day").to_owned();
+        estate.report("loud", 1 << 45).await;
+        let request = json!({"slaves": ["loud"], "from": today, "to": today, "set_bytes": 1});
+        assert_eq!(correct(&estate.cluster, "admin", &request).await.0, 200);
+        estate.at(estate.cluster.in_memory.view().state.now.0 - BEGIN + DAY);
 
-            let journal = estate.cluster.in_memory.journal(Page { after: 0, limit: usize::MAX });
-            let actors = journal.iter().map(|stored| Record::decode(&stored.bytes).expect("a record").actor.user);
-            let mut users: BTreeSet<Name> =
-                actors.chain(estate.cluster.in_memory.view().state.accounts.users.keys().cloned()).collect();
-            users.remove(&system().user);
+        let journal = estate.cluster.in_memory.journal(Page { after: 0, limit: usize::MAX });
+        let actors = journal.iter().map(|stored| Record::decode(&stored.bytes).expect("a record").actor.user);
+        let mut users: BTreeSet<Name> =
+            actors.chain(estate.cluster.in_memory.view().state.accounts.users.keys().cloned()).collect();
+        users.remove(&system().user);
 
-            for (name, text) in true_up(&estate.cluster, &format!("from=2026-11-22&to={today}&anonymous=true")).await {
-                let records =
-                    text.lines().filter(|line| line.starts_with("record ")).filter_map(|line| line.rsplit(' ').next());
-                let records = records.filter_map(|record| STANDARD.decode(record).ok()).collect::<Vec<_>>().concat();
-                let text = if name == "journal.txt" { String::from_utf8_lossy(&records).into_owned() } else { text };
+        for (name, text) in true_up(&estate.cluster, &format!("from=2026-11-22&to={today}&anonymous=true")).await {
+            let records =
+                text.lines().filter(|line| line.starts_with("record ")).filter_map(|line| line.rsplit(' ').next());
+            let records = records.filter_map(|record| STANDARD.decode(record).ok()).collect::<Vec<_>>().concat();
+            let text = if name == "journal.txt" { String::from_utf8_lossy(&records).into_owned() } else { text };
 
-                let mut words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_@".contains(letter));
-                assert_eq!(words.find(|word| users.contains(*word)), None, "{name} after {}", file.display());
-            }
+            let mut words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_@".contains(letter));
+            assert_eq!(words.find(|word| users.contains(*word)), None, "{name} of {}", dialect.display());
         }
     }
 }

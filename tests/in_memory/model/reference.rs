@@ -476,7 +476,10 @@ impl Model {
         let was_there = |pool: usize| !self.pools[pool].deleted || self.days[day].shares.contains_key(&pool);
         let then = self.days[day].places.get(slave).filter(|pool| day < today && pool.is_none_or(was_there));
         let pool = then.copied().unwrap_or_else(|| self.pool_of(slave));
-        if day == today || !self.days[today].places.contains_key(slave) {
+        let last = self.days[day].reports.iter().rfind(|report| report.0 == slave);
+        if day == today && last.is_some_and(|report| report.1 == pool) {
+            // Only the day's first report in a pool places the slave.
+        } else if day == today || !self.days[today].places.contains_key(slave) {
             self.days[day..].iter_mut().for_each(|day| day.places.extend([(slave, pool)]));
         } else if self.has_rules_15 {
             let current = self.pool_of(slave);

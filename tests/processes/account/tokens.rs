@@ -41,9 +41,10 @@ fn login_revokes_the_previous_token_unless_it_was_exported() {
         assert!(!on_terminal(&cluster, &login("")).contains("qm_"));
         assert_eq!(listed(&cluster, 0, "label"), ["login"]);
     }
-    assert!(cluster.anonymous(&login(" --label piped")).run().stdout().starts_with("qm_"));
+    cluster.anonymous(&login(" --label piped")).run().succeeds().does_not_print("qm_");
     on_terminal(&cluster, &login(" --label file --out token"));
-    on_terminal(&cluster, &login(" --label json -o json"));
+    cluster.anonymous(&login(" --label json -o json")).run().succeeds().does_not_print("qm_");
+    cluster.anonymous(&login(" --of other")).run().exits(2).prints_to_stderr("token create");
     assert!(on_terminal(&cluster, &login("")).contains("the previous token stays valid"));
     cluster.anonymous("logout").run().succeeds();
     assert_eq!(listed(&cluster, 0, "label"), ["piped", "file", "json"]);
@@ -80,7 +81,7 @@ fn logout_keeps_a_token_that_an_older_version_may_not_have_created() {
     let create = |flags: &str| cluster.run(&format!("token create {flags}")).succeeds().stdout();
 
     for (token, rest) in [
-        (create("--label unrestricted"), ""),
+        (create("--label unrestricted --unrestricted"), ""),
         (create("--label private --restricted"), "is_private = true"),
         (create("--label unknown --restricted"), ""),
         ("qm_revoked".to_owned(), ""),
@@ -105,7 +106,9 @@ fn a_failed_command_leaves_no_credential() {
             cluster.run(&format!("{line} --out {out}")).exits(2);
         }
     }
-    for line in ["token create", "token create --out new", "login", "login --out new", &format!("{ticket} --out new")] {
+    for line in
+        ["token create", "token create --out new", "login -o json", "login --out new", &format!("{ticket} --out new")]
+    {
         let full = File::options().write(true).open("/dev/full").unwrap();
         let output = cluster.command(line).stdout(full).run();
         assert!(!output.is_success() && !cluster.path("new").exists(), "{line}: {output:?}");
@@ -122,7 +125,7 @@ fn a_failed_command_leaves_no_credential() {
 #[test]
 fn every_node_shows_the_same_last_use_even_after_a_restart() {
     let mut cluster = Cluster::start(3);
-    cluster.run("token create --restricted --out first").succeeds();
+    cluster.run("token create --out first").succeeds();
     let with_first =
         |line| cluster.anonymous(&format!("{line} --addr {} --token-file first", cluster.nodes[1].url())).run();
     assert_eq!(listed(&cluster, 0, "last_used"), [Value::Null]);
@@ -177,4 +180,35 @@ fn an_expired_stored_login_is_reported_as_expired() {
     )
     .unwrap();
     cluster.anonymous("pool list").run().exits(4).prints_to_stderr("the login for context a expired at 2020");
+}
+
+#[test]
+fn a_script_with_several_logins_must_name_its_cluster() {
+    let cluster = Cluster::start(1);
+    let token = cluster.run("token create").succeeds().stdout();
+    let file = cluster.path("home/.config/quartermaster/contexts.toml");
+    fs::create_dir_all(file.parent().unwrap()).unwrap();
+    let context = |name: &str, addr: &str, year: u32| {
+        let login = format!("user = '{ADMIN}'\ntoken = '{}'\nexpires = '{year}-01-01T00:00:00Z'", token.trim());
+        format!("[contexts.{name}]\naddr = ['{addr}']\n{login}\n")
+    };
+    let save = |year| {
+        let remote = context("eu", "https://127.0.0.1:1", 2200) + &context("test", "https://127.0.0.1:2", year);
+        fs::write(&file, format!("current = 'dev'\n{}{remote}", context("dev", &cluster.nodes[0].url(), 2200)))
+            .unwrap();
+    };
+    let run = |line: &str| cluster.anonymous(line).run();
+
+    save(2020);
+    run("pool list").succeeds();
+    save(2200);
+    run("pool list").exits(2).prints_to_stderr("saved logins: eu, test");
+    run("status --check").exits(3).prints("saved logins");
+    for line in ["pool list --context dev", &format!("pool list --addr {}", cluster.nodes[0].url()), "seat list"] {
+        run(line).succeeds();
+    }
+    cluster.anonymous("pool list").env("QUARTERMASTER_CONTEXT", "dev").run().succeeds();
+
+    require!(Program("script"));
+    on_terminal(&cluster, "pool list");
 }

@@ -75,14 +75,17 @@ fn configuration(numbers: Vec<u64>) -> Value {
     let prefixed = |kind: &str, names: &[String]| names.iter().map(|name| format!("{kind}:{name}")).collect::<Vec<_>>();
     let principals = [prefixed("group", &groups), prefixed("user", &users)].concat();
     let mut all = json!({"roles": {}, "user_groups": {}, "pools": {}});
-    all["users"]["admin"] = json!({"roles": ["admin"], "disabled": false, "slave": "", "source": "", "trust": []});
+    all["users"]["admin"] = json!({"roles": ["admin"], "slave": "", "source": "", "trust": []});
     for role in &roles {
         let rights = [of(&["edit_pools".to_owned()]), vec!["view".to_owned()]].concat();
         all["roles"][role] = json!({ "rights": rights });
     }
     for user in &users {
         let slave = of(&["s1".to_owned()]).concat();
-        all["users"][user] = json!({"roles": of(&roles), "disabled": of(&users).is_empty(), "slave": slave});
+        all["users"][user] = json!({"roles": of(&roles), "slave": slave});
+        if of(&users).is_empty() {
+            all["users"][user]["disabled"] = json!(true);
+        }
         all["users"][user]["source"] = json!(if slave.is_empty() { "lm" } else { "" });
         all["users"][user]["trust"] = json!([]);
     }
@@ -133,12 +136,21 @@ fn exported(cluster: &Cluster) -> Value {
     all
 }
 
+/// Enables the disabled users, which no file can do.
+pub(super) fn enable_users(cluster: &Cluster) {
+    let users = cluster.get(0, "/api/v1/users");
+    for user in users["items"].as_array().expect("a list").iter().filter(|user| user["disabled"] == true) {
+        cluster.run(&format!("user edit {} --enable", user["name"].as_str().expect("a name"))).succeeds();
+    }
+}
+
 #[test]
 fn apply_converges_even_if_killed_at_every_step() {
     let (cluster, mut runner) = (licensed(), TestRunner::deterministic());
     for round in 0..16 {
         let wanted = configuration(prop::collection::vec(0..1_000_u64, 97).new_tree(&mut runner).unwrap().current());
         let text = toml::to_string(&wanted).unwrap();
+        enable_users(&cluster);
         assert_eq!(apply(&cluster, &text, &format!("{PRUNE} --check")).code(), Some(8), "{text}");
         // In every fourth round, each run is killed after one write.
         let runs = std::iter::repeat_with(|| apply_watched(&cluster, move |number| round % 4 != 3 || number == 1));

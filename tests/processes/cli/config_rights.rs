@@ -138,6 +138,7 @@ fn a_dry_run_predicts_the_result_even_if_the_callers_rights_change() {
     let (mut applied, mut reduced, mut refused) = (0, 0, 0);
     for _ in 0..40 {
         let [start, goal] = [(); 2].map(|()| toml::to_string(&accounts(&mut roll)).unwrap());
+        super::config::enable_users(&cluster);
         apply(&cluster, &start, PRUNE).succeeds();
         let (exported, rights_before) = (export(&cluster), rights());
         let dry_run = apply_as_ci(&cluster, &goal, &format!("{PRUNE} --dry-run"));
@@ -178,4 +179,16 @@ fn likely_mistakes_in_a_file_are_reported() {
         .succeeds()
         .prints_to_stderr("`*-web` contains a wildcard")
         .prints_to_stderr("`db-1, db-2` looks like a list");
+}
+
+#[test]
+fn a_stale_file_enables_nobody() {
+    let cluster = with_ci();
+    let (exported, of_0_12) = (export(&cluster), "users.ci.disabled = false");
+    apply(&cluster, of_0_12, "").succeeds();
+
+    cluster.run("user edit ci --disable").succeeds();
+    apply(&cluster, &exported, "").succeeds();
+    apply(&cluster, of_0_12, "").exits(2).prints_to_stderr("user edit ci --enable");
+    assert_eq!(cluster.get(0, "/api/v1/users/ci")["disabled"], true);
 }

@@ -53,10 +53,12 @@ fn one_login_serves_all_commands_until_the_logout() {
         in_home(home, &format!("status{flags}")).args("-o json").run().succeeds().json()["cluster"]["cluster_id"]
             .clone()
     };
-    let token = in_home(home, &format!("{} --context one", login(&one))).run().stdout();
+    in_home(home, &format!("{} --context one", login(&one))).run().succeeds().does_not_print("qm_");
     in_home(home, &format!("{} --context other", login(&other))).run().succeeds();
     let file = home.join(".config/quartermaster/contexts.toml");
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+    let saved: toml::Value = toml::from_str(&fs::read_to_string(&file).unwrap()).unwrap();
+    let token = saved["contexts"]["one"]["token"].as_str().unwrap().to_owned();
     assert_eq!(
         [used(""), used(" --context one"), used(&format!(" --addr {}/", one.nodes[0].url()))],
         [id(&other), id(&one), id(&one)]
@@ -106,12 +108,16 @@ fn a_stored_token_is_sent_only_to_its_addresses_and_ca() {
 }
 
 #[test]
-fn login_prints_its_token_without_a_writable_home() {
+fn login_without_a_writable_home_needs_a_file_for_its_token() {
     let cluster = Cluster::start(1);
+    let file = cluster.path("saved.token");
     for home in [&cluster.path("password"), Path::new("")] {
-        let output = in_home(home, &login(&cluster)).run();
-        assert!(output.is_success() && output.stdout().starts_with("qm_"), "{output:?}");
-        output.prints_to_stderr("not saved");
+        in_home(home, &login(&cluster)).run().exits(2).prints_to_stderr("revoked token").does_not_print("qm_");
+
+        let output = in_home(home, &login(&cluster)).arg("--out").arg(&file).run();
+        output.succeeds().prints_to_stderr("not saved").does_not_print("qm_");
+        assert!(fs::read_to_string(&file).unwrap().starts_with("qm_"));
+        fs::remove_file(&file).unwrap();
     }
 }
 
@@ -166,7 +172,7 @@ fn an_unreadable_contexts_file_is_reported_and_never_replaced() {
     fs::set_permissions(&file, fs::Permissions::from_mode(0o000)).unwrap();
 
     let logout_at = format!("logout --addr {}", cluster.nodes[0].url());
-    for (line, code) in [("context list", 2), ("logout", 2), (&logout_at, 2), (&login(&cluster), 0)] {
+    for (line, code) in [("context list", 2), ("logout", 2), (&logout_at, 2), (&login(&cluster), 2)] {
         // Root can read any file, unless it gives up these capabilities. Another user could not load a prebuilt RocksDB
         // from root's cache.
         let dropped = "-dac_override,-dac_read_search";

@@ -229,3 +229,16 @@ fn the_restoring_command_goes_to_the_same_cluster() {
     let output = cluster.anonymous(&format!("user edit ann --role viewer {options}")).run();
     output.prints_to_stderr(&format!("quartermaster user edit ann --role seat_holder --append {options}\n"));
 }
+
+#[test]
+fn an_omitted_list_of_a_group_is_emptied_only_on_request() {
+    let cluster = cluster();
+    let put = |options: &str| command(&cluster, &format!("user-group put lab {options} -o json")).run();
+    for options in ["--role operator", "--role viewer", "--role viewer --member ann"] {
+        put(options).succeeds();
+    }
+    for options in ["--role viewer", "--member ann", ""] {
+        put(options).exits(2).prints_to_stderr("--append").prints_to_stderr("--yes");
+    }
+    assert_eq!(put("--role viewer --yes").succeeds().json()["members"], json!([]));
+}

@@ -110,8 +110,8 @@ fn replacing_a_role_or_group_names_what_it_removes() {
         ("role put ci --right view", &["removes these permissions: take_seats"]),
         ("role put ci --right view", &[]),
         ("user-group create ops --role ci --member ann", &[]),
-        ("user-group create ops --member admin --dry-run", &["these roles: ci", "these members: ann"]),
-        ("user-group create ops --member admin", &["these roles: ci", "these members: ann"]),
+        ("user-group create ops --member admin --yes --dry-run", &["these roles: ci", "these members: ann"]),
+        ("user-group create ops --member admin --yes", &["these roles: ci", "these members: ann"]),
         ("user-group create ops --member admin", &[]),
     ] {
         assert_warns(&cluster, line, expected);

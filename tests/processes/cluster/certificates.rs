@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
+use chrono::Datelike as _;
 use quartermaster_testkit::{Signal, require, wait_for, wait_for_text};
 
 use crate::harness::Cluster;
 use crate::harness::node::quartermaster;
 
-/// Copies files into the identity of a node that runs, and has it read them again.
-fn reload(cluster: &Cluster, index: usize, from: &Path) {
+fn copy_to_identity(cluster: &Cluster, index: usize, from: &Path) {
     let node = &cluster.nodes[index];
     let files: Vec<_> = if from.is_dir() {
         fs::read_dir(from).expect("a directory").map(|entry| entry.expect("an entry").path()).collect()
@@ -19,6 +19,12 @@ fn reload(cluster: &Cluster, index: usize, from: &Path) {
     for file in files {
         fs::copy(&file, node.data.join("identity").join(file.file_name().expect("a name"))).expect("copied");
     }
+}
+
+/// Copies files into the identity of a node that runs, and has it read them again.
+fn reload(cluster: &Cluster, index: usize, from: &Path) {
+    copy_to_identity(cluster, index, from);
+    let node = &cluster.nodes[index];
     let before = node.log_length();
     node.signal(Signal::HUP);
     wait_for_text("reloaded the peer certificate", || node.log_text()[before..].to_owned());
@@ -74,15 +80,17 @@ fn a_node_that_missed_a_change_of_the_ca_lowers_can_lose() {
 }
 
 #[test]
-fn an_expired_certificate_lowers_can_lose() {
+fn an_expired_certificate_is_not_loaded_but_lowers_can_lose() {
     require!(Faketime);
 
     let cluster = Cluster::start(3);
     wait_for_status(&cluster, &["3 of 3 up, can lose 1"]);
     let line = "cluster cert --operator-dir operator --node 3 --out-dir expired --host 127.0.0.1";
     cluster.anonymous(line).clock_offset("-900d").run().succeeds();
-    reload(&cluster, 2, &cluster.path("expired"));
-    wait_for_status(&cluster, &["3 of 3 up, can lose 0", "the certificates of n3 have expired"]);
+    copy_to_identity(&cluster, 2, &cluster.path("expired"));
+    cluster.nodes[2].signal(Signal::HUP);
+    wait_for_text("the old one stays in use", || cluster.nodes[2].log_text());
+    wait_for_status(&cluster, &["3 of 3 up, can lose 0", "the certificates have expired"]);
 }
 
 #[test]
@@ -205,4 +213,29 @@ fn an_api_certificate_with_the_wrong_key_is_reported_and_the_old_one_stays_in_us
     fs::copy(identity.join("ca.pem"), &certificate).unwrap();
     wait_for_text("has unusable certificate files: API certificate", || status().text());
     assert_eq!(expiry(), before);
+}
+
+#[test]
+fn a_tls_cert_is_watched_and_not_replaced_by_an_expired_one() {
+    let mut cluster = Cluster::encrypted();
+    let [certificate, key] = ["own.pem", "own-key.pem"].map(|name| cluster.path(name).display().to_string());
+    let pair = rcgen::KeyPair::generate().unwrap();
+    fs::write(&key, pair.serialize_pem()).unwrap();
+    let issue = |days_left: i64| {
+        let mut parameters = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        let end = quartermaster_system::identity::wall_clock() + chrono::TimeDelta::days(days_left);
+        parameters.not_after = rcgen::date_time_ymd(end.year(), end.month() as u8, end.day() as u8);
+        fs::write(&certificate, parameters.self_signed(&pair).unwrap().pem()).unwrap();
+    };
+    issue(5);
+    fs::copy(&certificate, cluster.path("trusted.pem")).unwrap();
+
+    cluster.kill_all();
+    cluster.nodes[0].arguments.extend(["--tls-cert", &certificate, "--tls-key", &key].map(str::to_owned));
+    cluster.start_all();
+    let status = || cluster.run("status --ca trusted.pem").text();
+    wait_for_text("the tls_cert of n1 expires in", status);
+
+    issue(-2);
+    wait_for_text("API certificate: the certificate has expired", status);
 }

@@ -38,7 +38,7 @@ fn new_jobs_and_agents_start_while_each_node_in_turn_is_down() {
         "license issue --seats review=2",
         "license issue --quota 1GB",
         "user create batch --role seat_holder --no-password",
-        "token create --restricted --of batch --out jobs.token",
+        "token create --of batch --out jobs.token",
         "user create web --role reporter --new-password-file web.password --slave 'web-*'",
     ] {
         cluster.run(line).succeeds();

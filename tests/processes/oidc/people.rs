@@ -289,7 +289,7 @@ fn a_local_account_becomes_a_persons_who_saves_a_login() {
 
     cluster.install(&cluster.signed(&json!({"label": "seats", "seats": [{"type": "cad", "count": 1}]})));
     cluster.run("seat rules cad --allow user:jane").succeeds();
-    cluster.run("user delete jane --yes").succeeds().prints("cad: allow");
+    cluster.run("user delete jane --yes").succeeds().prints("empties the allow list of cad");
 }
 
 #[test]

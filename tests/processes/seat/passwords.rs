@@ -15,7 +15,7 @@ fn a_job_outlives_its_users_new_password_but_not_a_reset() {
     cluster.run("seat rules sim --lease 5s").succeeds();
     fs::write(cluster.path("ann.password"), "a long password").expect("cannot write the password");
     cluster.run("user create ann --role seat_holder --new-password-file ann.password").succeeds();
-    cluster.run("token create --of ann --out ann.token").succeeds();
+    cluster.run("token create --unrestricted --of ann --out ann.token").succeeds();
 
     let as_ann = |line: &str| cluster.with_token("ann.token", quartermaster(line));
     let mut job = as_ann("seat run sim --grace 1h -- sleep 600").spawn();
@@ -31,6 +31,11 @@ fn a_job_outlives_its_users_new_password_but_not_a_reset() {
     });
     assert!(job.is_running());
 
-    cluster.run(change).succeeds().prints_to_stderr("warning: this change ends 1 seat of the user");
+    cluster.run(change).exits(2).prints_to_stderr("ann has 1 API token").prints_to_stderr("--keep-tokens");
+    cluster
+        .run(&format!("{change} --end-tokens"))
+        .succeeds()
+        .prints_to_stderr("warning: this change ends 1 seat of the user");
     job.wait().exits(75);
+    as_ann("whoami").run().exits(4);
 }

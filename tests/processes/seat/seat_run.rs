@@ -170,7 +170,7 @@ fn seat_tokens_are_restricted_and_holders_are_told_when_the_license_ends() {
     let statuses =
         [("POST", "/api/v1/tokens", r#"{"label":"x"}"#), ("GET", "/api/v1/backup", ""), ("GET", "/api/v1/pools", "")]
             .map(|(method, path, body)| request(method, path, body).unwrap().status);
-    assert_eq!(statuses, [403, 403, 200]);
+    assert_eq!(statuses, [403; 3]);
     let licenses = cluster.get(0, "/api/v1/licenses");
     let license = licenses["items"].as_array().unwrap().iter().find(|license| license["label"] == "seats").unwrap();
     let path = format!("/api/v1/licenses/{}", license["id"].as_str().unwrap());

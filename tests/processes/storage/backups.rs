@@ -71,7 +71,7 @@ fn a_backup_under_load_restores_to_a_working_cluster() {
     cluster.kill_all();
     let restored = cluster.new_node("r1");
     copy(&cluster.path("operator"), &cluster.path("operator-copy"));
-    restore(&cluster, &file, &restored).run().succeeds().prints("tokens that were revoked");
+    restore(&cluster, &file, &restored).run().succeeds().prints("revoked tokens, old passwords, disabled");
     restore(&cluster, &file, &restored).run().prints("not empty");
     continue_with(&mut cluster, restored);
     assert_eq!(digest(&cluster, seq), backup["digest"]);

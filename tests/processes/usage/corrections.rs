@@ -95,7 +95,7 @@ fn every_view_of_a_corrected_day_has_the_billed_figure() {
     let cookie = signed_in.header("set-cookie").and_then(|cookie| cookie.split(';').next()).expect("a cookie");
     for (page, expected) in [
         (format!("slave?name={GUID}"), &["<bdi>7 MB<", "Reported: 50 MB", "Used: 7 MB"][..]),
-        ("pool?name=web".to_owned(), &["3 MB of 20 MB", "Adjusted: 3 MB", "<bdi>front<", "within quota"]),
+        ("pool?name=web".to_owned(), &["3 MB of 20 MB", "Adjusted: 3 MB", "<bdi>front<", "Within quota"]),
         ("pool?name=shop".to_owned(), &["7 MB of 20 MB", "Adjusted: 7 MB", "<bdi>front<"]),
         ("statement?period=recent".to_owned(), &["<bdi>7 MB<", "<bdi>3 MB<", "<bdi>front<"]),
         ("export/statement.csv?period=recent".to_owned(), &["\"shop\",7340032"]),

@@ -53,7 +53,7 @@ fn usage_is_adjusted_and_every_history_takes_a_period() {
     cluster.run(&format!("{adjust} --undo --reason typo")).succeeds().prints("no adjustment to remove");
     cluster.run(&format!("{adjust} --subtract 30B --reason first")).succeeds();
     cluster.run(&format!("{adjust} --subtract 30B --reason first")).succeeds();
-    cluster.run(&format!("{adjust} --subtract 100B --reason typo")).exits(1).prints("--pool web --undo");
+    cluster.run(&format!("{adjust} --subtract 100B --reason typo")).exits(6).prints("--pool web --undo");
     cluster.run(&format!("{adjust} --undo --reason typo")).succeeds().prints("removed the adjustment of -30 B");
     cluster.run(&format!("{adjust} --subtract 100B --reason typo")).succeeds();
 

@@ -114,12 +114,11 @@ impl ServerCommand for Restore {
                 "the backup is old: once the node is running, set the time with `quartermaster cluster time --accept`",
             );
         }
-        if !end_tokens {
-            context.out.say(
-                "tokens that were revoked after the backup are valid again: revoke them, or restore with \
-                    --end-tokens",
-            );
-        }
+        let tokens = if end_tokens { "" } else { "revoked tokens, " };
+        context.out.say(&format!(
+            "every change since the backup is undone, so {tokens}old passwords, disabled or deleted users, revoked \
+                licenses and distrusted keys work again: repeat those changes before you let others connect"
+        ));
         Ok(())
     }
 }

@@ -423,7 +423,7 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
         return Err(if token.kind == TokenKind::Seat {
             AuthError::Wrong
         } else {
-            AuthError::Expired { at: token.expires }
+            AuthError::Expired { at: token.end() }
         });
     }
 
@@ -434,7 +434,7 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     let closing = job::is_closing(state, credential);
     let mut rights = if closing { Set::new() } else { rights_of(state, &token.user) };
     if seat.is_some() {
-        rights = seat_token::WITHHELD.iter().fold(rights, |rights, withheld| rights.without(withheld));
+        rights = rights.into_iter().filter(|right| seat_token::has_right(state, *right)).collect();
     }
 
     let is_lapsed = has_expired || derived::is_lapsed(state, token);

@@ -143,7 +143,7 @@ fn render(ErrorMessage { status, code, message, numbers, hint, done, headers }: 
     response
 }
 
-/// Returns a 409 for a read that this node cannot serve in its current state. Unlike a refusal, it is not journaled.
+/// Returns a 409 for a request that cannot be served in the current state. Unlike a refusal, it is not journaled.
 pub(super) fn conflict(code: &'static str, message: String, numbers: Value, hint: &str) -> Response {
     let error = ErrorDetail { code: code.into(), message, numbers, hint: hint.to_owned(), done: Done::No };
     Response::json(StatusCode::CONFLICT, &ErrorResponse { error })

@@ -15,6 +15,7 @@ mod times;
 mod views;
 
 pub use errors::not_on_metrics_port;
+pub use handlers::account::oidc::missing_providers;
 pub use handlers::attention::public_attention;
 pub use handlers::cluster::settings::default_settings;
 use hyper::StatusCode;

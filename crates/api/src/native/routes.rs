@@ -87,7 +87,7 @@ pub static ROUTES: &[Route] = &[
     async_route("DELETE", "/api/v1/users/{name}", MANAGE_USERS, |call| Box::pin(account::delete_user(call)))
         .operation("deleteUser", "Delete a user and their tokens")
         .versioned(),
-    async_route("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::set_password(call)))
+    async_route("PUT", "/api/v1/users/{name}/password", AUTHENTICATED, |call| Box::pin(account::password::set(call)))
         .operation("setPassword", "Set a user's password; for other users, this requires the manage_users permission")
         .request(one::<schema::NewPassword>()),
     async_route("POST", "/api/v1/users/{name}/unlock", MANAGE_USERS, |call| Box::pin(account::unlock_user(call)))

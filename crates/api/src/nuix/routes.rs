@@ -23,12 +23,10 @@ pub static ROUTES: [Route; 11] = [
     .long(),
     async_route("GET", "/svc/about", Needs::Public, |call| Box::pin(handlers::about(call))).quick(),
     sync_route("GET", HEALTH, Needs::Public, handlers::health).quick(),
-    async_route("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call)))
-        .quick(),
+    async_route("POST", "/svc/functions", Needs::Authenticated, |call| Box::pin(jobs::start(call))).quick(),
     sync_route("GET", "/svc/asyncFunctions", Needs::Job, jobs::list).quick_with_few(jobs::count),
     sync_route("GET", "/svc/asyncFunctions/{key}", Needs::Job, jobs::get).quick(),
-    async_route("DELETE", "/svc/asyncFunctions/{key}", Needs::Authenticated, |call| Box::pin(jobs::stop(call)))
-        .quick(),
+    async_route("DELETE", "/svc/asyncFunctions/{key}", Needs::Authenticated, |call| Box::pin(jobs::stop(call))).quick(),
     async_route("PUT", "/svc/asyncFunctions/{key}/status", Needs::Authenticated, |call| {
         Box::pin(jobs::set_status(call))
     })

@@ -3,14 +3,15 @@
 //! `login` exchanges the user's credentials for a token, and saves it in a context. `Contexts` is the file that holds
 //! all contexts. The type `Context` is unrelated: it holds the options of the running command.
 //!
-//! A token is *private* if it exists only in that file, so that the next login can revoke it without breaking a script.
+//! A token is *private* if a person has created it and it exists only in that file, so that the next login can revoke it
+//! without breaking a script. Parallel jobs that each sign in may share a home directory.
 
 use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{Identity, Page, Token};
 use quartermaster_client::{Client, ClientError, Discovery, Request};
-use quartermaster_presentation::credentials::LOGIN_LABEL;
+use quartermaster_core::domain::account::token_use::LOGIN_LABEL;
 use quartermaster_presentation::health::with_name;
 use serde_json::{Value, json};
 
@@ -29,10 +30,10 @@ Examples:
 
 List every node, or give one name for all of them, so that the login works while any node is down.
 
-The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
-not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
-written to a file. Without a password, create a token in the console. A restricted token is stored
-as it is and not printed, and `logout` revokes it only if it belongs to a person.";
+The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. The token is never
+printed. The previous token is revoked, unless a script created it or it was written to a file.
+Without a password, create a token in the console. A restricted token is stored as it is, and
+`logout` revokes it only if it belongs to a person.";
 
 const CONTEXT_EXAMPLES: &str = "\
 Examples:
@@ -87,9 +88,18 @@ impl Login {
         let identity = client.whoami().await.map_err(|error| options.explain(error.into()))?;
         let user = identity.username.clone();
 
-        // A token for another user, or from a dry run, is printed but not saved.
-        if self.token.owner.as_ref().is_some_and(|owner| *owner != user) || context.client.is_dry_run() {
+        // A token for another user, or from a dry run, is not saved.
+        if self.token.owner.as_ref().is_some_and(|owner| *owner != user) {
+            if self.token.out.is_none() {
+                return Err(
+                    Failure::usage("login prints no token").hint("for another user, run `token create --of NAME`")
+                );
+            }
             return self.token.hand_over(context, &client, self.token.request(context, &client).await?).await;
+        }
+        self.token.unrestricted = !self.token.restricted;
+        if context.client.is_dry_run() {
+            return context.out.either(&json!(self.token.request(context, &client).await?.facts), String::new);
         }
 
         if self.token.label.is_empty() {
@@ -129,8 +139,7 @@ impl Login {
         self.create_and_store_token(context, &client, login, &naming).await
     }
 
-    /// Creates a token, prints it unless it is private, and stores `login` with it. If printing fails, the token is
-    /// revoked. If only storing fails, the user gets the token and a warning.
+    /// Creates a token, and stores `login` with it. The token is revoked if it ends up neither there nor in `--out`.
     async fn create_and_store_token(
         &self,
         context: &Context,
@@ -140,54 +149,42 @@ impl Login {
     ) -> Result<(), Failure> {
         let user = login.user.clone();
         let created = self.token.request(context, client).await?;
-        let id = created.facts.id;
-
-        // A person at a terminal does not need to see the token, so it stays private to the contexts file.
-        let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
+        let facts = created.facts.clone();
+        let is_private = std::io::stdout().is_terminal() && self.token.out.is_none();
         let login = SavedLogin {
             token: Some(created.token.clone()),
-            expires: created.facts.expires,
+            expires: facts.expires,
             is_private,
             is_created: true,
             ..login
         };
 
-        // The token is printed before it is stored, so that a failure leaves the previous login as it was.
-        let mut print_result = Ok(());
-        let mut unprinted = None;
-        if is_private {
-            unprinted = Some(created);
-        } else {
-            print_result = self.token.show(context, created);
-        }
-
-        // A closed pipe does not prevent the login. But nobody has seen the token then, so it is revoked below if it
-        // cannot be stored either.
-        let is_stdout_closed = print_result == Err(Failure::broken_pipe());
-        if !is_stdout_closed && let Err(failure) = print_result {
-            return Err(new_credential::revoke_token(client, id, failure).await);
-        }
-
-        match store(context, login, naming) {
-            Ok(outcome) => {
-                announce(context, &user, outcome).await;
-                Ok(())
+        // The output comes first, so that its failure leaves the previous login as it was. A closed pipe is no failure.
+        let shown = match self.token.out {
+            Some(_) => self.token.show(context, created),
+            None => context.out.either(&json!(facts), String::new),
+        };
+        let stored = match shown {
+            Err(failure) if failure != Failure::broken_pipe() => {
+                return Err(new_credential::revoke_token(client, facts.id, failure).await);
             }
-            Err(failure) if is_stdout_closed => Err(new_credential::revoke_token(client, id, failure).await),
-            Err(failure) => {
-                context.out.say(&format!("warning: the login was not saved: {}", failure.message));
-                // A private token has not been printed yet, and would be lost otherwise.
-                let Some(created) = unprinted else { return Ok(()) };
-                self.token.hand_over(context, client, created).await
+            _ => store(context, login, naming),
+        };
+
+        match stored {
+            Ok(outcome) => announce(context, &user, outcome).await,
+            Err(failure) if self.token.out.is_none() => {
+                return Err(new_credential::revoke_token(client, facts.id, failure).await);
             }
+            Err(failure) => context.out.say(&format!("warning: the login was not saved: {}", failure.message)),
         }
+        Ok(())
     }
 
-    /// Explains that no token was created. The given one is never printed: it may stay valid after `logout`, and the
-    /// output of a job often ends up in a log.
+    /// Explains that no token was created.
     fn describe_given_token(&self, context: &Context, given: &Token) -> Result<(), Failure> {
         let id = given.id;
-        context.out.say(&format!("token {id} is restricted, so it was saved as it is; there is no new token to print"));
+        context.out.say(&format!("token {id} is restricted, so it was saved as it is, and no new token was created"));
         for (flag, is_given) in [("--ttl", self.token.ttl.is_some()), ("--label", self.token.label != LOGIN_LABEL)] {
             if is_given {
                 context.out.say(&format!("warning: {flag} has no effect, because no token was created"));

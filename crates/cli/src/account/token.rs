@@ -16,7 +16,7 @@ use crate::{Context, Failure, Response, files, labels, new_credential};
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster token create --restricted --label ci --ttl 90d --out ci.token
+  quartermaster token create --label ci --ttl 90d --out ci.token
   quartermaster token list
   quartermaster token revoke 12";
 
@@ -49,13 +49,16 @@ pub(crate) struct Create {
     /// Lifetime of the token, such as 12h or 90d
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     pub(crate) ttl: Option<Duration>,
-    /// Do not allow the token to set passwords or create tokens, users or tickets; it can still take seats
+    /// Do not allow the token to set passwords or create tokens, users or tickets [default, except for `login`]
+    #[arg(long, conflicts_with = "unrestricted")]
+    pub(crate) restricted: bool,
+    /// Allow the token to create other credentials, which outlast it
     #[arg(long)]
-    restricted: bool,
+    pub(crate) unrestricted: bool,
     /// Account that owns the token [default: yours]
     #[arg(long = "of", value_name = "NAME")]
     pub(crate) owner: Option<String>,
-    /// Write the token to this file, readable only by you [default: standard output]
+    /// Write the token to this file, readable only by you; otherwise, only `token create` prints it
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
 }
@@ -108,7 +111,7 @@ impl Create {
             user: self.owner.clone(),
             label: self.label.clone(),
             ttl_ms: self.ttl.map(duration::millis),
-            restricted: self.restricted,
+            restricted: !self.unrestricted,
         };
         Ok(Response::to(Request::create_token(&token), client).await?)
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
-use quartermaster_client::{Client, Reply, Request, Secret};
+use quartermaster_client::{Client, ClientError, Reply, Request, Secret};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::{columns, vendors};
 
@@ -15,7 +15,7 @@ use super::oidc;
 use crate::account::oidc::TrustChange;
 use crate::list::Names;
 use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target};
-use crate::print::{Field, Kind, Output, format_cell, grid, lines};
+use crate::print::{Field, Kind, Output, format_cell, grid, lines, plain};
 use crate::search::Search;
 use crate::{Context, Failure, Response, labels, list, prompt, warnings};
 
@@ -30,7 +30,7 @@ Examples:
   quartermaster user trust batch --provider ci --claim project_id=42
   quartermaster user untrust batch --provider ci --claim project_id=42
   quartermaster user attach jane --provider corp --subject 248289761001
-  quartermaster user password jane
+  quartermaster user password jane --end-tokens
   quartermaster user unlock jane
   quartermaster user edit jane --role seat_holder --append
   quartermaster user edit jane --disable
@@ -109,6 +109,12 @@ pub(crate) enum UserCommand {
         /// File with the new password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
+        /// Revoke the user's API tokens and saved logins, except the one that you use; for a password that may be known
+        #[arg(long, conflicts_with = "keep_tokens")]
+        end_tokens: bool,
+        /// Keep the user's API tokens, so that the programs which use them keep running
+        #[arg(long)]
+        keep_tokens: bool,
     },
     /// Let the jobs whose OpenID Connect ID tokens have certain claims sign in as a user
     Trust {
@@ -201,12 +207,11 @@ impl UserCommand {
                 }
                 out.one(&edit(context, &client, &name, changes, mode).await?.json()?, &COLUMNS)
             }
-            UserCommand::Password { name, new_password_file } => {
+            UserCommand::Password { name, new_password_file, end_tokens, keep_tokens } => {
                 let password =
                     prompt::new_secret(new_password_file.as_deref(), "password", "--new-password-file FILE")?;
-                client.set_password(&name, &NewPassword::new(password.expose())).await?;
-                out.say(&format!("changed the password of {name}"));
-                Ok(())
+                set_password(context, &client, &name, &password, (end_tokens || keep_tokens).then_some(end_tokens))
+                    .await
             }
             UserCommand::Trust { rule, broad: false } => rule.run(context, &client, TrustChange::Add).await,
             UserCommand::Trust { rule, broad: true } => rule.run(context, &client, TrustChange::AddBroad).await,
@@ -250,31 +255,49 @@ async fn edit(
     }
 }
 
-async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Result<(), Failure> {
-    // The user is read only for the warnings, so most errors are left for the deletion to report. The exceptions are
-    // denied access, because a wrong password would count twice toward a lockout, and an unavailable cluster (`tried`
-    // lists the nodes that failed), because the command would time out twice.
-    match client.user(name).await {
-        Ok(user) => warn_before_deletion(&user),
-        Err(error) if error.is_denied() || !error.tried().is_empty() => return Err(error.into()),
-        Err(_) => {}
+/// Sets a password. If the user's API tokens need a decision, a terminal is asked for it.
+async fn set_password(
+    context: &Context,
+    client: &Client,
+    name: &str,
+    password: &Secret,
+    mut end_tokens: Option<bool>,
+) -> Result<(), Failure> {
+    let request = |end_tokens| NewPassword::new(password.expose()).ending_tokens(end_tokens);
+    match client.set_password(name, &request(end_tokens)).await {
+        Err(ClientError::Refused { error, .. }) if error.code == NewPassword::UNDECIDED => {
+            let answer = prompt::line(&format!("{}\nend or keep them? [end/keep] ", plain(&error.message)))?;
+            let Some(answer @ ("end" | "keep")) = answer.as_deref() else {
+                let hint = "add --end-tokens if the old password may be known to others, or --keep-tokens to keep programs running";
+                return Err(Failure::usage(error.message).hint(hint));
+            };
+            end_tokens = Some(answer == "end");
+            client.set_password(name, &request(end_tokens)).await?;
+        }
+        result => result?,
     }
 
-    context.client.confirm_if_signed_in(&format!("delete user {name} and their tokens?"), yes)?;
-    client.delete_user(name).await?;
-    context.out.say(&format!("deleted user {name}"));
+    let tokens = if end_tokens == Some(true) { ", and revoked the other API tokens" } else { "" };
+    context.out.say(&format!("changed the password of {name}{tokens}"));
     Ok(())
 }
 
-/// Warns about what outlasts the account: the seat rules that name it, and a person's access through OpenID Connect.
-fn warn_before_deletion(user: &User) {
-    if !user.named_in.is_empty() {
-        let rules = format_cell(&user.named_in, Kind::Plain);
-        warnings::warn(&format!("these seat rules stay, and will apply to any new user with this name: {rules}"));
+async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Result<(), Failure> {
+    // The user is read only for the warning, so most errors are left for the deletion to report. The exceptions are
+    // denied access, because a wrong password would count twice toward a lockout, and an unavailable cluster (`tried`
+    // lists the nodes that failed), because the command would time out twice.
+    match client.user(name).await {
+        Ok(user) if user.person.is_some() && !user.disabled => {
+            warnings::warn("this person gets a new account at their next sign-in, unless they are disabled first");
+        }
+        Err(error) if error.is_denied() || !error.tried().is_empty() => return Err(error.into()),
+        Ok(_) | Err(_) => {}
     }
-    if user.person.is_some() && !user.disabled {
-        warnings::warn("this person gets a new account at their next sign-in, unless they are disabled first");
-    }
+
+    let question = format!("delete user {name} and their tokens?");
+    context.client.send_confirmed(client, Request::delete_user(name), &question, yes).await?;
+    context.out.say(&format!("deleted user {name}"));
+    Ok(())
 }
 
 fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {

@@ -79,7 +79,7 @@ pub(crate) struct Put {
     members: Vec<Names>,
     #[command(flatten)]
     mode: ListMode,
-    /// Skip the confirmation prompt
+    /// Skip the confirmation prompt, and empty a list whose option is omitted
     #[arg(short, long)]
     yes: bool,
 }
@@ -126,8 +126,8 @@ impl UserGroupCommand {
                 out.one(&client.send(request).await?.json()?, &FIELDS)
             }
             UserGroupCommand::Delete { name, yes } => {
-                context.client.confirm_if_signed_in(&format!("delete user group {name}?"), yes)?;
-                client.delete_user_group(&name).await?;
+                let question = format!("delete user group {name}?");
+                context.client.send_confirmed(&client, Request::delete_user_group(&name), &question, yes).await?;
                 out.say(&format!("deleted user group {name}"));
                 Ok(())
             }
@@ -138,6 +138,7 @@ impl UserGroupCommand {
 impl Put {
     async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
         let name = self.name.as_str();
+        let (omits_roles, omits_members) = (self.roles.is_empty(), self.members.is_empty());
         let given = NewUserGroup { roles: list::all(self.roles), members: list::all(self.members) };
         let target = Target { kind: "user group", name, command: "user-group put" };
         let mut editor = Editor::new(context, client, target, self.mode);
@@ -148,14 +149,25 @@ impl Put {
             if let Some(old) = editor.read::<UserGroup>(Request::user_group(name)).await? {
                 let old_members = old.members.unwrap_or_default();
                 new.roles = editor.apply(&ROLES, &old.roles, &given.roles);
-                if self.mode.replaces() && !old.links.is_empty() {
+                let members = if self.mode.replaces() && !old.links.is_empty() {
                     // The people whom a link admits stay members even if the new list omits them. Only the cluster
                     // knows who they are, so a dry run finds out who would really be removed.
                     let preview = client.clone().with_dry_run().send(Request::put_user_group(name, &new)).await?;
                     let members = preview.read::<UserGroup>()?.members.unwrap_or_default();
                     editor.note_change(&MEMBERS, &old_members, &members);
+                    members
                 } else {
                     new.members = editor.apply(&MEMBERS, &old_members, &given.members);
+                    new.members.clone()
+                };
+
+                // Keeping the list instead would leave the members their access if a script has none left to pass.
+                let loses_roles = omits_roles && new.roles.len() < old.roles.len();
+                if !self.yes && (loses_roles || (omits_members && members.len() < old_members.len())) {
+                    let List { option, noun, .. } = if loses_roles { ROLES } else { MEMBERS };
+                    let message = format!("without {option}, this would remove the {noun} of user group {name}");
+                    let hint = "add --append or --remove to change only the given entries, or --yes to empty the list";
+                    return Err(Failure::usage(message).hint(hint));
                 }
             }
 

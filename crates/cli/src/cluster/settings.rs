@@ -4,8 +4,8 @@
 //! hand. Policies are further settings, outside that table.
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use quartermaster_client::Request;
-use quartermaster_client::types::{NewChoice, SettingsChanges};
+use quartermaster_client::types::{NewChoice, Settings, SettingsChanges};
+use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::settings::{SETTINGS, Setting, Unit};
@@ -37,6 +37,9 @@ pub(crate) struct Set {
     /// Set a policy, such as elastic_signed_basic=refuse; may be repeated
     #[arg(long = "policy", value_name = "NAME=CHOICE", value_parser = choice)]
     policies: Vec<(Policy, Choice)>,
+    /// Lower the retention without asking, even if that deletes stored days
+    #[arg(short, long)]
+    yes: bool,
 }
 
 /// The settings that were given as flags, by field name in the API.
@@ -98,12 +101,19 @@ impl SettingsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let is_change = matches!(self, SettingsCommand::Set(_));
         let sets_policy = matches!(&self, SettingsCommand::Set(set) if !set.policies.is_empty());
+        let client = context.client.connect()?;
         let requests = match self {
             SettingsCommand::Show => vec![Request::settings()],
-            SettingsCommand::Set(set) => set.requests(),
+            SettingsCommand::Set(set) => {
+                if !set.yes && deletes_days(&client, &to_changes(set.values.0.clone())).await? {
+                    context
+                        .client
+                        .confirm("lower the retention, and permanently delete the oldest stored days?", set.yes)?;
+                }
+                set.requests()
+            }
         };
 
-        let client = context.client.connect()?;
         let mut settings = None;
         for request in requests {
             settings = Some(client.send(request).await?.json()?);
@@ -138,6 +148,15 @@ impl Set {
             |(policy, choice): (Policy, Choice)| Request::set_policy(policy.name(), &NewChoice::new(choice.name()));
         settings.into_iter().chain(self.policies.into_iter().map(set_policy)).collect()
     }
+}
+
+/// Returns true if a change lowers the retention so far that stored days are deleted.
+pub(crate) async fn deletes_days(client: &Client, changes: &SettingsChanges) -> Result<bool, ClientError> {
+    if changes.retention_days.is_none() && changes.retention_bytes.is_none() {
+        return Ok(false);
+    }
+    let quiet = client.clone().with_warnings(|_| {}).with_dry_run();
+    Ok(quiet.send(Request::change_settings(changes)).await?.read::<Settings>()?.deletes_days)
 }
 
 /// Parses the value of a setting, and warns about a duration without a unit.

@@ -16,6 +16,7 @@ use quartermaster_core::domain::account::{MAX_ROLES, MAX_ROLES_PER_USER, MAX_USE
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::words::Word;
+use quartermaster_presentation::health::with_name;
 
 use super::file::{Fault, Objects, User, UserGroup, all, fault, get};
 use super::order::{AccountStep, Effect, names, rights};
@@ -292,6 +293,12 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     }
 
     for (name, user) in all(&wanted.users) {
+        // The user may have left since the file was written. An automatic run of `config apply` must not undo that.
+        if user.disabled == Some(false) && get(&current.users, name).is_some_and(|now| now.disabled == Some(true)) {
+            let enable = with_name("user edit", name, "--enable");
+            let message = format!("user {name} is disabled: remove `disabled = false`, or run quartermaster {enable}");
+            return Err(fault(&["users", name, "disabled"], message));
+        }
         if let Some(source) = user.source.as_ref().filter(|source| !source.is_empty()) {
             check_new_name(NEWEST_RULES, Word::SOURCE, source).map_err(refused(&["users", name, "source"]))?;
         }

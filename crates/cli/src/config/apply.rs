@@ -20,6 +20,7 @@ use super::order::{self, OrderedSteps};
 use super::plan::{self, Goal};
 use super::step::{Action, Kind, Step};
 use super::{bindings, oidc, settings};
+use crate::cluster::settings::deletes_days;
 use crate::labels::Slaves;
 use crate::print::{self, Field};
 use crate::seat::bind;
@@ -181,6 +182,9 @@ impl Apply {
         oidc::keep_people(&mut wanted, &current);
 
         let mut prerequisites = settings::steps(&wanted.settings, &current)?;
+        if !prerequisites.is_empty() {
+            check_retention(client, &wanted).await?;
+        }
         let (key_steps, keys) = inputs::keys(&wanted, &current, dir)?;
         prerequisites.extend(key_steps);
         for new in inputs::licenses(&wanted, &current, dir, &keys, now)? {
@@ -226,6 +230,19 @@ fn side_effects(current: &ClusterState, plan: &OrderedSteps) -> Vec<String> {
 async fn should_read_accounts(client: &Client, wanted: &Config) -> Result<bool, Failure> {
     let has_accounts = wanted.roles.is_some() || wanted.users.is_some() || wanted.user_groups.is_some();
     Ok(has_accounts || client.whoami().await?.rights.iter().any(|right| right == Right::ManageUsers.name()))
+}
+
+/// Refuses a retention that deletes stored days, because the file may be older than the current one.
+async fn check_retention(client: &Client, wanted: &Config) -> Result<(), PlanError> {
+    match deletes_days(client, &settings::retention(&wanted.settings)).await {
+        Ok(true) => {
+            let message = "this retention would delete stored days: raise it, or first run quartermaster settings set --yes with it";
+            Err(fault(&["settings"], message.to_owned()).into())
+        }
+        // A caller who only runs `--check` may lack the right to change settings.
+        Ok(false) | Err(ClientError::Refused { status: 403, .. }) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Installs a license as a dry run, because the cluster may have revoked it or have a newer revision of it.

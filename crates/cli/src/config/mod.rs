@@ -63,7 +63,11 @@ async fn export(context: &Context) -> Result<(), Failure> {
     let with_accounts = true;
     let current = current::ClusterState::read(&context.client.connect()?, with_accounts).await?;
     // Accounts that come from an OpenID Connect provider are not managed in the file.
-    let config = oidc::without_people(&current);
+    let mut config = oidc::without_people(&current);
+    // With `disabled = false`, the file could not be applied after somebody has left.
+    for user in config.users.iter_mut().flat_map(|users| users.values_mut()) {
+        user.disabled.take_if(|disabled| !*disabled);
+    }
     let text = toml::to_string_pretty(&config).map_err(|error| Failure::failed(error.to_string()))?;
     let mut head =
         "# Licenses are secrets and are not exported. List their files instead: licenses = [\"2027.lic\"]\n".to_owned();

@@ -81,6 +81,13 @@ pub(super) fn steps(wanted: &Settings, current: &ClusterState) -> Result<Vec<Ste
     Ok(steps)
 }
 
+/// Returns the file's retention as a request body. Invalid values are left to [`steps`].
+pub(super) fn retention(wanted: &Settings) -> SettingsChanges {
+    let values = wanted.values.iter().filter(|(key, _)| key.starts_with("retention_"));
+    let parsed = values.filter_map(|(key, written)| parse(key, written).ok());
+    to_changes(parsed.map(|(setting, value)| (setting.field().to_owned(), value)).collect())
+}
+
 fn parse(key: &str, written: &Value) -> Result<(&'static Setting, Value), Fault> {
     let at = ["settings", key];
     let Some(setting) = SETTINGS.iter().find(|setting| setting.key() == key) else {

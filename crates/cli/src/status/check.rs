@@ -24,6 +24,7 @@ use super::changes::Changes;
 use super::{
     Status, attention_lines, attention_request, best_informed, format_lines, get_cluster, omitted_lines, part,
 };
+use crate::connect::Purpose;
 use crate::print::{Format, Output, plain};
 use crate::{ClientOptions, Exit, Failure, Response, files, runtime, times, warnings};
 
@@ -271,8 +272,7 @@ fn sign_in_and_ask(options: ClientOptions) -> Result<Answer, Failure> {
     if options.is_as_of() {
         return Err(Failure::usage("--check does not support --at"));
     }
-    let allows_new_login = false;
-    let options = options.with_context(allows_new_login)?;
+    let options = options.with_context(Purpose::Other)?;
     if !options.has_secret_file() && !options.uses_stored_token() {
         return Err(Failure::usage("not signed in").hint("use --token-file FILE; a check never prompts for a password"));
     }

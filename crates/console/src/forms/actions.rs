@@ -526,9 +526,9 @@ const PEOPLE: &[Action] = &[
     },
     Action {
         subject: USER,
-        fields: &[PASSWORD],
-        effect: "This signs the user out everywhere, ends their seats and clears their lockouts. API tokens remain \
-            valid. If you set your own password, so do the seats that those tokens have taken.",
+        fields: &[PASSWORD, field("end_tokens", "API tokens", Kind::EndTokens, "")],
+        effect: "This ends the user's other sign-ins and their seats, and clears their lockouts. If you set your own \
+            password, the seats that your API tokens have taken stay.",
         then: NextStep::Page("user"),
         flow: Flow::Password,
         ..action(ActionId::SetPassword, "Set password", "Set password", "setPassword")

@@ -64,6 +64,8 @@ pub(super) enum Kind {
     Date,
     Flag,
     Password,
+    /// Whether a new password ends its user's API tokens; null if there are none.
+    EndTokens,
     /// The text of a file, either uploaded or pasted.
     Document,
     /// One of the users; null if it is empty.
@@ -122,7 +124,12 @@ impl Field {
 
         let parsed = match self.kind {
             // Empty and unacceptable input is handled first.
-            Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull | Kind::User | Kind::UserGroup
+            Kind::NameOrNull
+            | Kind::NamesOrNull
+            | Kind::NumberOrNull
+            | Kind::User
+            | Kind::UserGroup
+            | Kind::EndTokens
                 if text.is_empty() =>
             {
                 Ok(Value::Null)
@@ -172,7 +179,7 @@ impl Field {
             Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
             Kind::TrustRules => grants::rules(text),
             Kind::GroupLinks => grants::links(text),
-            Kind::Flag => Ok((text == "true").into()),
+            Kind::Flag | Kind::EndTokens => Ok((text == "true").into()),
         };
         parsed.map_err(|reason| Problem::bad_input(format!("{}: {reason}", self.label)))
     }
@@ -215,6 +222,10 @@ impl Field {
     pub(super) async fn inputs(&self, visit: &Visit, values: &Values) -> Vec<Input> {
         let control = match self.kind {
             Kind::Password => return self.password_inputs(visit),
+            Kind::EndTokens => match password::token_choices(visit).await {
+                Some(choices) => Control::Radios(choices),
+                None => return Vec::new(),
+            },
             Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::TrustRules | Kind::GroupLinks => {
                 Control::Lines
             }
@@ -247,7 +258,7 @@ impl Field {
         let typed = values.get(self.name);
         let text = if is_private_key(typed) { "" } else { typed };
         let input = Input::new(self.name, self.label, control).value(text);
-        vec![Input { hint: self.hint, is_required: self.is_required(), ..input }]
+        vec![Input { hint: self.hint, is_required: self.is_required() || self.kind == Kind::EndTokens, ..input }]
     }
 
     /// Returns the inputs for a new password and its confirmation. For another user, they may be left empty.

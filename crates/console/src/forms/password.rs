@@ -4,12 +4,15 @@ use quartermaster_api::auth::AuthError;
 use quartermaster_api::auth::password::ONE_TIME;
 use quartermaster_api::error::ApiError;
 use quartermaster_api::login::check_password;
+use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
+use quartermaster_types::api::{Page, Token, TokenKind};
 
-use super::Values;
 use super::draft::KEY;
 use super::field::REPEATED;
+use super::{Values, edits};
 use crate::api::{Problem, Result};
-use crate::view::{Control, Input};
+use crate::url::Url;
+use crate::view::{Choice, Control, Input};
 use crate::visit::Visit;
 
 /// The field for the new password.
@@ -53,4 +56,23 @@ pub(super) async fn check_own(visit: &Visit, typed: &str, if_wrong: &str) -> Res
         Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input(if_wrong)),
         Err(error) => Err(Problem::of(&api.head, error)),
     }
+}
+
+/// Returns the choices for the API tokens of the form's user, or `None` if there are none.
+pub(super) async fn token_choices(visit: &Visit) -> Option<Vec<Choice>> {
+    let url = Url::api("tokens").with("user", visit.param("name")).with("limit", MAX_TOKENS_PER_USER);
+    let tokens = visit.api.get::<Page<Token>>(url).await.ok()?.items.into_iter();
+    let valid =
+        tokens.filter(|token| token.kind == TokenKind::Api && token.expires.is_none_or(|end| end > visit.clock.now));
+    let names: Vec<String> =
+        valid.map(|token| if token.label.is_empty() { token.id.to_string() } else { token.label }).collect();
+    if names.is_empty() {
+        return None;
+    }
+
+    let names = edits::abbreviated_list(&names);
+    Some(vec![
+        Choice::new("true", &format!("Revoke {names}"), "If the old password may be known to others."),
+        Choice::new("false", "Keep them", "The programs that use them keep running."),
+    ])
 }

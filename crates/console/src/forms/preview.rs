@@ -31,7 +31,7 @@ pub(super) async fn sections(
 ) -> Vec<Section> {
     // Warnings come first, so that they are seen before the button.
     let mut sections = Vec::from_iter(consequences(&crate::api::warnings(response)));
-    sections.extend(access_warnings(action, visit, response).await);
+    sections.extend(access_warnings(action, response));
 
     // One JSON object may contain a license, a list of changes and a replay. Each part that is present is shown.
     if let Ok(license) = body(response) {
@@ -89,7 +89,7 @@ pub(super) fn with_rounded_use(warnings: &str) -> String {
 }
 
 /// Returns the effects of an account change that its form does not show.
-async fn access_warnings(action: &Action, visit: &Visit, response: &Response) -> Option<Section> {
+fn access_warnings(action: &Action, response: &Response) -> Option<Section> {
     let (effect, names) = match action.operation {
         "setTrust" => {
             let rules = body::<User>(response).ok()?.broad_trust;
@@ -99,10 +99,6 @@ async fn access_warnings(action: &Action, visit: &Visit, response: &Response) ->
             )
         }
         "setLinks" => ("These people leave the group", body::<UserGroup>(response).ok()?.left),
-        "deleteUser" => {
-            let user: User = visit.api.get(Url::api("users").join(visit.param("name"))).await.ok()?;
-            ("These seat rules stay, and will apply to any new user with this name", user.named_in)
-        }
         _ => return None,
     };
 
@@ -122,12 +118,6 @@ pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> 
             "Today still ends at {}. From then on, license days end at midnight in {zone}.",
             visit.clock.minute(visit.clock.calendar.ends.into())
         ));
-    }
-    if shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes)) {
-        warnings.push(
-            "Usage records beyond the new limit are deleted permanently, along with the historical view of those days."
-                .to_owned(),
-        );
     }
     if shrinks(name!(Settings.backup_keep)) {
         warnings.push("Excess backups are deleted after the next backup.".to_owned());

@@ -318,5 +318,14 @@ predicates! {
         compares_watch_hashes,
         /// An account that may report for a slave can withdraw the notice that this slave's reports were denied.
         withdraws_denials,
+        /// A new password can end its account's API tokens, and must say whether it does.
+        decides_tokens_with_password,
+        /// A seat token has no right but to take seats.
+        limits_seat_tokens_to_seats,
+        /// A long-lived API token that expires while it is in use stays listed.
+        keeps_missed_tokens,
+        /// A deleted user or group loses what seat rules grant it, and the agents of a deleted or disabled user no
+        /// longer count as enforcing a gate.
+        cleans_up_after_accounts,
     }
 }

@@ -20,7 +20,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, State};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_17, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::{DAY_MS, World, license, system};
 
@@ -70,7 +70,7 @@ fn account_command() -> impl Strategy<Value = Command> {
                 name: role.into(),
                 rights: Right::ALL[usize::from(number % 3)..].iter().copied().collect(),
             },
-            13 => UserCommand::ChangePassword { name, password: "$q".into() },
+            13 => UserCommand::ChangePassword { name, password: "$q".into(), ends_tokens: false },
             14 => return oidc(OidcCommand::Attach { user: name, identity: Box::new(identity("corp", user)) }),
             15 => UserCommand::ResetAdmin { request: [number; 32], name, password: "$r".into() },
             _ => UserCommand::DeleteRole { name: role.into() },
@@ -101,7 +101,7 @@ enum Violation {
     OutlivedSource,
     OutlivedGrant,
     SeatCannotBeKept,
-    OrdinarySeatTokenWeakened,
+    SeatTokenHasWrongRights,
     NoAdministrator,
     BanLifted,
     CanDeleteButNotDisable,
@@ -330,8 +330,8 @@ impl Model {
             && self.can(&token.actor, Command::Seat(SeatCommand::Return { id, ending: None }));
         self.expect(can_keep == has_right(self.state(), user, Right::TakeSeats), Violation::SeatCannotBeKept);
         if source.is_none() && self.state().accounts.oidc.person(user).is_none() {
-            let is_as_released = has_powers == has_right(self.state(), user, Right::InstallLicenses);
-            self.expect(is_as_released, Violation::OrdinarySeatTokenWeakened);
+            let had_powers = self.state().rules < RULES_17 && has_right(self.state(), user, Right::InstallLicenses);
+            self.expect(has_powers == had_powers, Violation::SeatTokenHasWrongRights);
         }
     }
 }

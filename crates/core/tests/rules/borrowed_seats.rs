@@ -143,7 +143,14 @@ fn accounts_tokens_and_licenses_change_as_under_rules_13() {
         let token = borrowed(rules, Some(site_bound())).ledger.state.seats.sessions[&1].token.expect("a token");
         for (command, ends_seat) in [
             (Command::User(UserCommand::RevokeToken { id: token }), true),
-            (Command::User(UserCommand::ChangePassword { name: "ann".into(), password: "$q".into() }), true),
+            (
+                Command::User(UserCommand::ChangePassword {
+                    name: "ann".into(),
+                    password: "$q".into(),
+                    ends_tokens: false,
+                }),
+                true,
+            ),
             (Command::User(UserCommand::DeleteUser { name: "ann".into() }), true),
             (remove_license("bought"), false),
         ] {

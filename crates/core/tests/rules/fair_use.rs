@@ -260,7 +260,11 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
             world.run_keyed(
                 world.user("guest"),
                 key(),
-                Command::User(UserCommand::ChangePassword { name: "guest".into(), password: "p".into() }),
+                Command::User(UserCommand::ChangePassword {
+                    name: "guest".into(),
+                    password: "p".into(),
+                    ends_tokens: false,
+                }),
             );
             let (user, address) = (format!("made-up-{number}").into(), "10.0.0.5".into());
             assert!(is_done(&world.run(system(), Command::User(UserCommand::LockOut { user, address, for_ms: 1 }))));
@@ -342,7 +346,9 @@ fn a_flood_does_not_break_deduplication_for_other_accounts() {
         let key = |number: u32| Some(IdempotencyKey { key: number.to_string().into(), body: [0; 32] });
         let honest = world.intent(world.user("ci"), key(0), checkout());
         world.batch(std::slice::from_ref(&honest));
-        let refused = || Command::User(UserCommand::ChangePassword { name: "idx7".into(), password: "".into() });
+        let refused = || {
+            Command::User(UserCommand::ChangePassword { name: "idx7".into(), password: "".into(), ends_tokens: false })
+        };
         let flood: Vec<_> = (0..=100_000).map(|at| world.intent(world.user("idx7"), key(at), refused())).collect();
         world.batch(&flood);
         let replies = &world.ledger.state.replies;

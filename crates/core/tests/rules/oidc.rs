@@ -64,7 +64,7 @@ fn create_token(user: &str, kind: TokenKind, ttl_ms: u64) -> Command {
 }
 
 fn set_password(user: &str) -> Command {
-    Command::User(UserCommand::ChangePassword { name: user.into(), password: "$q".into() })
+    Command::User(UserCommand::ChangePassword { name: user.into(), password: "$q".into(), ends_tokens: false })
 }
 
 pub(crate) fn disable(user: &str) -> Command {

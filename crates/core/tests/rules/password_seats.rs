@@ -83,7 +83,7 @@ impl Site {
 }
 
 fn change_password() -> Command {
-    Command::User(UserCommand::ChangePassword { name: "ann".into(), password: "$q".into() })
+    Command::User(UserCommand::ChangePassword { name: "ann".into(), password: "$q".into(), ends_tokens: false })
 }
 
 /// Returns a site with seats that were taken with an API token (1), a restricted one (2), the password (3), a login (4),

@@ -7,7 +7,7 @@ use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6, RULES_16};
 use quartermaster_testkit::world::{World, issuer, license};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
@@ -50,7 +50,8 @@ fn about(id: u64) -> [Command; 5] {
 
 #[test]
 fn a_seat_token_cannot_create_credentials_or_affect_other_seats() {
-    let password = Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into() });
+    let password =
+        Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into(), ends_tokens: false });
     let tokens = [TokenKind::Api, TokenKind::Session].map(|kind| create_token("admin", kind, 9));
     for command in about(2).into_iter().chain(tokens).chain([password, Command::Seat(checkout(3))]) {
         assert!(is_done(&with_token(RULES_6, &command)), "{command:?}");
@@ -59,7 +60,7 @@ fn a_seat_token_cannot_create_credentials_or_affect_other_seats() {
 }
 
 #[test]
-fn a_seat_token_has_its_users_rights_except_management() {
+fn a_seat_token_has_no_rights_beyond_its_seat() {
     for (command, needs) in [
         (Command::User(UserCommand::UnlockUser { name: "admin".into() }), Right::ManageUsers),
         (Command::TrustKey(issuer()), Right::ManageTrust),
@@ -68,11 +69,16 @@ fn a_seat_token_has_its_users_rights_except_management() {
     ] {
         assert_eq!(with_token(NEWEST_RULES, &command), Outcome::Refused(Refusal::NotAllowed { needs }));
     }
-    for command in
-        about(1).into_iter().chain([Command::InstallLicense { license: Box::new(license("more", 5)), replaced: None }])
-    {
+    for command in about(1) {
         assert!(is_done(&with_token(NEWEST_RULES, &command)), "{command:?}");
     }
+
+    let install = Command::InstallLicense { license: Box::new(license("more", 5)), replaced: None };
+    assert!(is_done(&with_token(RULES_16, &install)));
+    assert_eq!(
+        with_token(NEWEST_RULES, &install),
+        Outcome::Refused(Refusal::NotAllowed { needs: Right::InstallLicenses })
+    );
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn go_to(world: &mut World, ms: u64) {
 }
 
 fn new_password() -> Command {
-    Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into() })
+    Command::User(UserCommand::ChangePassword { name: "admin".into(), password: "$q".into(), ends_tokens: false })
 }
 
 fn credentials() -> [Command; 6] {

@@ -82,7 +82,8 @@ fn audit_records_hold_the_origin_the_reason_and_the_refused_request() {
 #[test]
 fn refused_requests_are_recorded_without_secrets() {
     let mut world = upgraded();
-    let command = UserCommand::ChangePassword { name: "nobody".into(), password: "$argon2id$secret".into() };
+    let command =
+        UserCommand::ChangePassword { name: "nobody".into(), password: "$argon2id$secret".into(), ends_tokens: false };
     let refused = requested(&mut world, Command::User(command));
     assert!(matches!(refused.outcome, Outcome::Refused(_)));
     let bytes = refused.encode();

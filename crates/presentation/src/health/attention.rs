@@ -50,6 +50,7 @@ pub fn findings<'a>(
     for member in members {
         all.extend(disk::findings(member, cluster.time));
         all.extend(certificates::ending(member, cluster.time));
+        all.extend(certificates::tls_cert_ending(member, cluster.time));
     }
     all.extend(members.iter().filter_map(certificates::unusable));
     all.extend(members.iter().filter_map(|member| certificates::distrusted(cluster, member)));

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_types::api::{Cluster, Member, Timestamp};
-use quartermaster_types::duration::DAY_MS;
+use quartermaster_types::api::{Cluster, Member, Severity, Timestamp};
+use quartermaster_types::duration::{self, DAY_MS};
 
 use super::attention::fact;
-use super::{Advice, Finding, kinds, quoted};
+use super::{Advice, Fact, Finding, kinds, quoted};
 
 /// Certificates are listed this many days before they expire.
 const WARNING_DAYS: u64 = 30;
+/// A `tls_cert` is listed at most this many days before it expires.
+const TLS_CERT_WARNING_DAYS: u64 = 14;
 
 /// Returns true if the member's certificates have expired, or if the member itself no longer trusts their CA.
 pub(super) fn are_dead(member: &Member, now: Timestamp) -> bool {
@@ -62,6 +64,25 @@ pub(super) fn ending(member: &Member, now: Timestamp) -> Option<Finding<'_>> {
     }))
 }
 
+/// Returns a finding if a member's `tls_cert` expires soon or has expired.
+pub(super) fn tls_cert_ending(member: &Member, now: Timestamp) -> Option<Finding<'_>> {
+    let (start, end) = member.tls_cert_start.zip(member.tls_cert_end)?;
+    // Automatic renewal usually happens when a third of the lifetime is left, which may be only two days.
+    let notice_ms = (end.millis().saturating_sub(start.millis()) / 4).min(TLS_CERT_WARNING_DAYS * DAY_MS);
+    let left_ms = end.millis().checked_sub(now.millis());
+    if left_ms > Some(notice_ms) {
+        return None;
+    }
+
+    let severity = if left_ms.is_some() { Severity::Warn } else { Severity::Error };
+    Some(Fact { severity, ..fact(kinds::TLS_CERT_ENDING) }.about(&member.name).due(end).worded(move || {
+        let when = left_ms
+            .map_or_else(|| "has expired".to_owned(), |ms| format!("expires in {}", duration::rough(ms / 1_000)));
+        let step = "renew it through the CA that issued it, and replace the files; the node then reloads them";
+        (format!("the tls_cert of {} {when}", member.name), Advice::new(step, ""))
+    }))
+}
+
 pub(super) fn unusable(member: &Member) -> Option<Finding<'_>> {
     let error = member.certificates_error.as_ref()?;
     Some(fact(kinds::CERTIFICATES_UNUSABLE).about(&member.name).worded(move || {
@@ -107,6 +128,17 @@ mod tests {
         assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
         assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
         assert!(ending(&member, day(102)).expect("an item").text.contains("have expired"));
+    }
+
+    #[test]
+    fn a_tls_cert_is_listed_only_once_its_renewal_is_overdue() {
+        let severity = |days, now| {
+            let member = Member { tls_cert_start: Some(day(0)), tls_cert_end: Some(day(days)), ..Member::default() };
+            tls_cert_ending(&member, day(now)).map(|finding| finding.fact.severity)
+        };
+        assert_eq!([severity(90, 75), severity(8, 5)], [None; 2]);
+        assert_eq!([severity(90, 76), severity(8, 6)], [Some(Severity::Warn); 2]);
+        assert_eq!(severity(90, 400), Some(Severity::Error));
     }
 
     #[test]

@@ -225,6 +225,12 @@ kinds! {
             .listed_by("a user with the `manage_users` permission can list them, and replace each with `token create`",
                 "token list")
             .alerts(&["TokenExpiresSoon"]);
+        TOKEN_EXPIRED = Kind::new("token_expired", PROBLEM,
+            "An API token has expired while it was in use. Revoking it ends this, as do 35 days")
+            .rest("more API tokens that expired while in use: #")
+            .listed_by("a user with the `manage_users` permission can list them, replace each with `token create`, and \
+                revoke it", "token list")
+            .alerts(&["TokenExpiresSoon"]);
         ACCOUNT_LIMITED = Kind::new("account_limited", WARNING, "A user has reached a daily limit")
             .rest("more users who reached a daily limit: #")
             .listed_by("see the journal", "journal tail");
@@ -232,7 +238,7 @@ kinds! {
             .rest("more trust rules that may admit strangers: #")
             .private();
         PROVIDER_UNAVAILABLE = Kind::new("provider_unavailable", WARNING,
-            "The responding node cannot use an OpenID Connect provider")
+            "The responding node cannot use an OpenID Connect provider, or lacks one that accounts refer to")
             .rest("more providers that this node cannot use: #")
             .alerts(&["OidcProviderDown"]);
     }
@@ -270,6 +276,9 @@ kinds! {
             "A node's certificates expire within 30 days, or have expired")
             .alerts(&["CertificateExpiresSoon"])
             .when("only in the last 14 days");
+        TLS_CERT_ENDING = Kind::new("tls_cert_ending", &[Severity::Error, Severity::Warn],
+            "A node's `tls_cert` has expired, or is in both its last 14 days and the last quarter of its life")
+            .alerts(&["CertificateExpiresSoon"]);
         CERTIFICATES_UNUSABLE = Kind::new("certificates_unusable", WARNING, "A node cannot use its certificate files");
         CERTIFICATES_DISTRUSTED = Kind::new("certificates_distrusted", WARNING,
             "Other nodes would reject a node's next connection");

@@ -333,7 +333,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         Refusal::NoSuchToken { name } => describe_not_found("token", name),
         Refusal::RestrictedToken {} => forbidden(
             "a restricted token cannot create tokens, passwords, users or tickets",
-            "use a password, a login token or an unrestricted token",
+            "use a password, a login token, or a token that was created as unrestricted",
         )
         .command("login"),
         Refusal::NoAccountSeat { taken, seats: 0 } => conflict(

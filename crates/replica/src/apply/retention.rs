@@ -62,11 +62,15 @@ pub(super) fn note_short_past(
     Ok(())
 }
 
+/// Returns the size that the retention limits.
+pub(crate) fn retained_bytes(db: &StateDb) -> Result<u64, StoreError> {
+    Ok(db.sizes().tables + kept_checkpoints::bytes(db)?)
+}
+
 /// Drops expired rows. Returns true if the drop has to wait for a checkpoint.
 pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, today: Day) -> Result<bool, StoreError> {
     let dropped = dropped(db)?;
-    let bytes = db.sizes().tables + kept_checkpoints::bytes(db)?;
-    let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
+    let Some(upto) = due(position, settings, today, dropped, retained_bytes(db)?) else { return Ok(false) };
 
     let is_dropped = drop_upto(db, upto, position, settings, Cause::Expired)?;
     if is_dropped {

@@ -11,6 +11,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::health::{commits, succession};
 use super::shared::Shared;
+use crate::apply::retention;
 use crate::log::LogHandle;
 use crate::peers::Traffic;
 use crate::store::Sizes;
@@ -67,6 +68,8 @@ pub struct Stats {
     pub log_sizes: Sizes,
     /// The sizes of the state database.
     pub state_sizes: Sizes,
+    /// The size that is compared with the setting `retention_bytes`.
+    pub retained_bytes: Option<u64>,
     /// Traffic to and from each peer.
     pub traffic: BTreeMap<u64, Traffic>,
     /// True if this node's state differs from another node's.
@@ -137,6 +140,7 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
         age: age(shared),
         log_sizes: log.sizes(),
         state_sizes: shared.storage.journal.with_db(|db| Ok(db.sizes())).unwrap_or_default(),
+        retained_bytes: shared.storage.journal.with_db(retention::retained_bytes).ok(),
         traffic: shared.peers.traffic(),
         state_differs: shared.published.newest().membership.nodes().any(|(&node, _)| shared.differs_from(node)),
         damaged_files: shared.storage.maintenance.findings().damage.len() as u64,

@@ -167,6 +167,16 @@ pub struct CertificateStatus {
     /// The site ids of the CAs that the node trusts; empty if unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trusted_sites: Vec<[u8; 32]>,
+    /// The dates of the node's `tls_cert`, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_cert: Option<Validity>,
+}
+
+/// The period in which a certificate is valid, in Unix seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Validity {
+    pub start: u64,
+    pub end: u64,
 }
 
 /// A peer's host name whose lookup is failing or slow.

@@ -11,6 +11,7 @@ use ::metrics::counter;
 use hyper::{Method, StatusCode};
 use quartermaster_api::auth::Credentials;
 use quartermaster_api::error::{ApiError, BadRequest};
+use quartermaster_api::native::missing_providers;
 use quartermaster_api::request::Head;
 use quartermaster_api::response::Response;
 use quartermaster_api::{Context, DialectId};
@@ -88,8 +89,6 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
 
     let oidc = &state.context.oidc;
     text.gauge(metrics::OIDC_SETTINGS, [(vec![oidc.settings_hash()], 1.0)]);
-    let is_up = oidc.iter().map(|provider| (vec![&provider.settings.name], flag(provider.problem().is_none())));
-    text.gauge(metrics::OIDC_PROVIDER_UP, is_up);
 
     // The rest iterates over the whole state and all recorded series, which would block a request thread for too long.
     let seat_counters = Arc::clone(&state.seat_counters);
@@ -97,6 +96,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let context = Arc::clone(&state.context);
     let recorder = state.recorder.clone();
     let task = tokio::task::spawn_blocking(move || {
+        providers(&mut text, &context, view.as_ref().ok().map(|view| &*view.state));
         if let Ok(view) = view {
             attention.write(&mut text, &context, &view);
             state_metrics(&mut text, view, &context, &seat_counters);
@@ -289,13 +289,19 @@ fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
     text.gauge(metrics::RUNS_OUT, series.rev().collect::<BTreeMap<_, _>>());
 }
 
+/// A provider that accounts refer to counts as down if this node lacks it.
+fn providers(text: &mut Exposition, context: &Context, state: Option<&State>) {
+    let configured =
+        context.oidc.iter().map(|provider| (vec![&*provider.settings.name], flag(provider.problem().is_none())));
+    let missing = state.into_iter().flat_map(|state| missing_providers(context, state)).take(MAX_SERIES);
+    let series = configured.chain(missing.map(|name| (vec![name], flag(false))));
+    text.gauge(metrics::OIDC_PROVIDER_UP, series.collect::<BTreeMap<_, _>>());
+}
+
 /// Labels tokens by id only, because the metrics port requires no credentials and user names are not public.
 fn tokens(text: &mut Exposition, state: &State) {
     let expiring = token_use::expiring(state).take(MAX_SERIES);
-    text.gauge(
-        metrics::TOKEN_EXPIRY,
-        expiring.map(|token| (vec![token.id.to_string()], value(token.expires.seconds()))),
-    );
+    text.gauge(metrics::TOKEN_EXPIRY, expiring.map(|token| (vec![token.id.to_string()], value(token.end().seconds()))));
 }
 
 fn backups(text: &mut Exposition, state: &State) {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use ::metrics::gauge;
 use parking_lot::RwLock;
-use quartermaster_replica::metrics;
+use quartermaster_replica::{Validity, metrics};
+use quartermaster_system::identity::wall_clock;
 use quartermaster_types::text;
 use rustls::CipherSuite;
 use rustls::pki_types::pem::PemObject as _;
@@ -25,12 +26,36 @@ pub enum TlsError {
     /// The certificate or the key is invalid, or they do not match.
     #[error("invalid certificate or key: {0}")]
     Pair(#[from] rustls::Error),
+    /// The new certificate has expired, whereas the one in use has not.
+    #[error("the certificate has expired")]
+    Expired,
 }
 
 /// The TLS configuration for client connections.
 #[derive(Clone)]
 pub struct Tls {
-    config: Arc<RwLock<Arc<rustls::ServerConfig>>>,
+    current: Arc<RwLock<Loaded>>,
+}
+
+struct Loaded {
+    config: Arc<rustls::ServerConfig>,
+    /// `None` if the certificate's dates cannot be read.
+    validity: Option<Validity>,
+}
+
+impl Loaded {
+    fn has_expired(&self) -> bool {
+        self.validity.is_some_and(|validity| i128::from(validity.end) < wall_clock().timestamp().into())
+    }
+
+    /// Call this last, because a rejected certificate must not silence the alert about the one that stays in use.
+    fn published(self) -> Loaded {
+        if let Some(Validity { start, end }) = self.validity {
+            gauge!(metrics::TLS_START, "use" => "server").set(metrics::value(start));
+            gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(end));
+        }
+        self
+    }
 }
 
 impl Tls {
@@ -39,26 +64,35 @@ impl Tls {
     /// # Errors
     /// Fails if a file is missing or invalid.
     pub fn load(certificate: &Path, key: &Path) -> Result<Tls, TlsError> {
-        Ok(Tls { config: Arc::new(RwLock::new(config(certificate, key)?)) })
+        Ok(Tls { current: Arc::new(RwLock::new(read(certificate, key)?.published())) })
     }
 
     /// Reads the files again; new connections use the new certificate.
     ///
     /// # Errors
-    /// Fails if a file is missing or invalid; the old certificate then stays in use.
+    /// Fails if a file is missing, invalid or expired; the old certificate then stays in use.
     pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsError> {
-        let fresh = config(certificate, key)?;
-        *self.config.write() = fresh;
+        let fresh = read(certificate, key)?;
+        let mut current = self.current.write();
+        if fresh.has_expired() && !current.has_expired() {
+            return Err(TlsError::Expired);
+        }
+        *current = fresh.published();
         Ok(())
     }
 
+    /// Returns the dates of the certificate in use.
+    pub(crate) fn validity(&self) -> Option<Validity> {
+        self.current.read().validity
+    }
+
     pub(super) async fn accept(&self, stream: Socket) -> io::Result<TlsStream<Socket>> {
-        let config = self.config.read().clone();
+        let config = Arc::clone(&self.current.read().config);
         TlsAcceptor::from(config).accept(stream).await
     }
 }
 
-fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, TlsError> {
+fn read(certificate: &Path, key: &Path) -> Result<Loaded, TlsError> {
     let file_error = |path: &Path, reason: String| TlsError::File { file: path.display().to_string(), reason };
     let read = |path: &Path| {
         let bytes =
@@ -75,7 +109,7 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
     }
     let private_key = PrivateKeyDer::from_pem_slice(&read(key)?)
         .map_err(|_may_quote_secret| file_error(key, text::INVALID_PEM.to_owned()))?;
-    let expires = chain.first().and_then(expiry);
+    let validity = chain.first().and_then(validity);
 
     // SHA-256 makes a handshake cheaper than SHA-384, and agents make one for every report.
     let mut provider = rustls::crypto::aws_lc_rs::default_provider();
@@ -93,14 +127,12 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
     config.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
     config.send_tls13_tickets = 1;
 
-    // This comes last, because a rejected certificate must not silence the alert about the one that stays in use.
-    if let Some(expires) = expires {
-        gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
-    }
-    Ok(Arc::new(config))
+    Ok(Loaded { config: Arc::new(config), validity })
 }
 
-fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
+fn validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-    u64::try_from(certificate.validity().not_after.timestamp()).ok()
+    let dates = certificate.validity();
+    let [start, end] = [dates.not_before, dates.not_after].map(|time| u64::try_from(time.timestamp()).unwrap_or(0));
+    Some(Validity { start, end })
 }

@@ -13,11 +13,11 @@ use ::metrics::gauge;
 use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::{Hash, sha256};
 use quartermaster_replica::peers::Security;
-use quartermaster_replica::{CertificateStatus, metrics, resume_panic};
+use quartermaster_replica::{CertificateStatus, Validity, metrics, resume_panic};
 use quartermaster_system::durable;
 use quartermaster_system::identity::{
     CurrentSigner, IdentityError, NodeIdentity, PreparedNode, Signer, days_left, expires, is_older_authority,
-    peer_client, peer_server, sites,
+    peer_client, peer_server, sites, wall_clock,
 };
 use quartermaster_types::text;
 
@@ -50,6 +50,8 @@ enum ReloadError {
     OtherPreparedNode { node: u64, cluster: String },
     #[error("the certificates are from an older CA than the one in use: use the latest operator directory")]
     OlderCa,
+    #[error("the certificates have expired")]
+    Expired,
 }
 
 /// The certificates in use, shared with the parts of the node that present them.
@@ -123,7 +125,10 @@ impl Certificates {
         let Some(clients) = &self.clients else { return };
         let TlsFiles { certificate, key } = api_files(&self.dir, self.custom_api.as_ref());
         match clients.reload(&certificate, &key) {
-            Ok(()) => tracing::info!("reloaded the API certificate"),
+            Ok(()) => {
+                tracing::info!("reloaded the API certificate");
+                self.status.lock().tls_cert = self.custom_validity();
+            }
             Err(error) => {
                 tracing::error!(%error, "cannot reload the API certificate; the old one stays in use");
                 self.publish_error(format!("API certificate: {error}"));
@@ -143,6 +148,11 @@ impl Certificates {
         let mut authority = self.authority.lock();
         if is_older_authority(&identity.ca, &authority)? {
             return Err(ReloadError::OlderCa);
+        }
+
+        let now = wall_clock().timestamp();
+        if expires(&identity.node.certificate)? < now && i128::from(self.status.lock().end) >= now.into() {
+            return Err(ReloadError::Expired);
         }
 
         if let Security::Tls { server, client, .. } = &self.peers {
@@ -172,9 +182,14 @@ impl Certificates {
         let site = self.signer.site();
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 
-        let status = CertificateStatus { end: earliest_expiry, site, error, trusted_sites: sites(&identity.ca)? };
+        let (trusted_sites, tls_cert) = (sites(&identity.ca)?, self.custom_validity());
+        let status = CertificateStatus { end: earliest_expiry, site, error, trusted_sites, tls_cert };
         *self.status.lock() = status;
         Ok(())
+    }
+
+    fn custom_validity(&self) -> Option<Validity> {
+        self.custom_api.as_ref().and(self.clients.as_ref()?.validity())
     }
 
     fn publish_error(&self, error: String) {

@@ -168,7 +168,7 @@ fn account() -> impl Strategy<Value = UserCommand> {
         (anyone(), prop::option::of(roles()), prop::option::of(any::<bool>())).prop_map(|(name, roles, disabled)| {
             UserCommand::EditUser { name, roles, disabled, slave: None, source: None }
         }),
-        anyone().prop_map(|name| UserCommand::ChangePassword { name, password: "$q".into() }),
+        anyone().prop_map(|name| UserCommand::ChangePassword { name, password: "$q".into(), ends_tokens: false }),
         anyone().prop_map(|name| UserCommand::DeleteUser { name }),
         vec(prop::sample::select(Right::ALL.to_vec()), 0..4)
             .prop_map(|rights| UserCommand::PutRole { name: "mine".into(), rights: rights.into_iter().collect() }),

@@ -134,8 +134,11 @@ pub fn history() -> impl Strategy<Value = Vec<Step>> {
         (0_u8..4)
             .prop_map(|number| Command::RemoveLicense { license: sha256(&[format!("seats {number}").as_bytes()]) }),
         (0_u64..9).prop_map(|id| Command::User(UserCommand::RevokeToken { id })),
-        prop::sample::select(USERS.to_vec())
-            .prop_map(|name| Command::User(UserCommand::ChangePassword { name: name.into(), password: "$q".into() })),
+        prop::sample::select(USERS.to_vec()).prop_map(|name| Command::User(UserCommand::ChangePassword {
+            name: name.into(),
+            password: "$q".into(),
+            ends_tokens: false
+        })),
         Just(Command::User(UserCommand::DeleteUser { name: "cid".into() })),
         (0_u64..6, any::<bool>())
             .prop_map(|(id, even_borrowed)| Command::Seat(SeatCommand::Release { id, even_borrowed })),

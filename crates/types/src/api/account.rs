@@ -234,7 +234,7 @@ pub struct Token {
     pub label: String,
     /// The time at which the token was created.
     pub created: Timestamp,
-    /// The time at which the token expires.
+    /// The time at which the token expires. It is in the past for a token that expired while it was in use.
     pub expires: Option<Timestamp>,
     /// True for a restricted API token or a job's login, which cannot create tokens, users or tickets, or set passwords.
     #[serde(default)]

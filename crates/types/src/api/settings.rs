@@ -42,6 +42,10 @@ pub struct Settings {
     /// documentation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub policies: BTreeMap<String, String>,
+    /// True in the response to a change whose lower retention deletes stored days; otherwise absent. Use a dry run to
+    /// find out in advance.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deletes_days: bool,
     /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent in a
     /// past state from before the upgrade to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -108,8 +108,8 @@ impl Answer {
             between(&self.text, "class=\"edit\"", "</form>").next().unwrap_or_else(|| panic!("no form: {}", self.text));
         let attribute = |tag, name| between(tag, name, "\"").next().map(unescape).unwrap_or_default();
         let mut values = BTreeMap::<String, String>::new();
-        for input in
-            between(form, "<input", ">").filter(|tag| !tag.contains("\"checkbox\"") || tag.ends_with(" checked"))
+        for input in between(form, "<input", ">")
+            .filter(|tag| !(tag.contains("\"checkbox\"") || tag.contains("\"radio\"")) || tag.ends_with(" checked"))
         {
             let value = values.entry(attribute(input, " name=\"")).and_modify(|value| value.push('\n')).or_default();
             value.push_str(&attribute(input, " value=\""));

@@ -98,7 +98,7 @@ async fn a_preview_says_that_nothing_is_saved_and_collapses_its_input() {
     desk.api("PUT", "user-groups/g", json!({})).await;
     let forms: [(&str, Pairs, &str); 5] = [
         ("edit-pool?name=web", &[("slaves", "web-1\nweb-2\nweb-3")], "No reports have been received from web-3"),
-        ("edit-settings", &[("retention_days", "4")], "deleted permanently"),
+        ("edit-settings", &[("backup_keep", "1")], "Excess backups are deleted"),
         ("edit-user-group?name=g", &[("members", "admin")], "added admin"),
         ("cancel-waiting?name=review", &[("user", "admin")], "to admin"),
         ("reserve-seats?name=review", &[("for", "user:amdin"), ("seats", "1")], "There is no user amdin."),

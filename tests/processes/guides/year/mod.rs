@@ -173,7 +173,7 @@ impl Year {
 
         let body = self.site.run_job(SCRIPT_HOST, command);
         self.mail("the script on db-1", &body);
-        self.site.wait_for_token_uses(self.today);
+        self.site.wait_for_token_use("admin", self.today - 20.days());
     }
 
     /// Lets every slave use its daily amount.
@@ -268,6 +268,7 @@ impl Year {
                 Step::Usage { slave, rate } => _ = self.rates.insert(slave.clone(), *rate),
                 Step::Firewall { is_open } => self.site.is_firewall_open = *is_open,
                 Step::HourlyChecks => self.is_hourly = true,
+                Step::TokenUse(user) => self.site.wait_for_token_use(user, self.today),
             }
         }
     }

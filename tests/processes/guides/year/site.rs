@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
-use jiff::{Timestamp, ToSpan as _};
 use parking_lot::Mutex;
 use quartermaster_testkit::{Command, MockServer, Output, free_address, unix_seconds, wait_for};
 use serde_json::Value;
@@ -61,15 +61,15 @@ impl Site {
         site
     }
 
-    /// Keeps the story from running more than three weeks ahead of the node's records of token use. The node writes them
+    /// Waits until a use of the user's tokens is recorded for this day or a later one. The node writes these records
     /// every ten seconds of real time, in which a fast machine gets through two months. A token would then seem unused
     /// before its expiry, or still in use long after it was replaced.
-    pub(super) fn wait_for_token_uses(&self, today: Date) {
+    pub(super) fn wait_for_token_use(&self, user: &str, since: Date) {
         let day = |token: &Value| token["last_used"].as_str()?.get(..10)?.parse::<Date>().ok();
         wait_for("the uses of tokens are recorded", || {
-            let tokens = self.cluster.get(0, "/api/v1/tokens?user=admin");
+            let tokens = self.cluster.get(0, &format!("/api/v1/tokens?user={user}"));
             let latest = tokens["items"].as_array().expect("a list").iter().filter_map(day).max();
-            if latest > Some(today - 3.weeks()) { Ok(()) } else { Err(tokens.to_string()) }
+            if latest >= Some(since) { Ok(()) } else { Err(tokens.to_string()) }
         });
     }
 

@@ -22,6 +22,7 @@ pub(super) enum Step {
     Usage { slave: String, rate: Rate },
     Firewall { is_open: bool },
     HourlyChecks,
+    TokenUse(String),
 }
 
 /// What a slave uses in a day.
@@ -59,6 +60,7 @@ fn parse_step(line: &str) -> Step {
         ["no", "mail"] => Step::NoMail,
         ["state:", _] => Step::State(rest),
         ["prints:", ..] => Step::Prints(rest),
+        ["the", "use", "of", user, "token", "is", "recorded"] => Step::TokenUse(user.replace("'s", "")),
         ["tomorrow", "is", "checked", "hourly"] => Step::HourlyChecks,
         [prompt @ ("admin$" | "db-1$"), ..] => Step::Command { host: prompt.replace('$', ""), line: rest },
         [vendor, "adds", label, "with", amount, _unit, "from", first, "to", last] => Step::License(License {

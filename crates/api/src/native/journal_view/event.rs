@@ -244,12 +244,12 @@ fn account(user: User) -> schema::EventAccount {
 
 fn token(token: Token) -> schema::EventToken {
     schema::EventToken {
+        expires: token.end().unless_never(),
         id: token.id,
         version: token.version,
         user: token.user.into(),
         kind: token_kind(token.kind),
         label: token.label.into(),
-        expires: token.expires.unless_never(),
         restricted: token.kind.is_restricted(),
     }
 }

@@ -23,6 +23,7 @@ pub(in crate::native) fn settings(settings: &Settings) -> schema::Settings {
         day_ends: None,
         backup_every_ms: None,
         backup_keep: None,
+        deletes_days: false,
         etag: None,
     }
 }

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::oidc::{Fingerprint, OidcEvent};
+use super::token_use;
 use super::user::{Credential, Token, TokenKind, UserCommand};
 use crate::domain::command::{Command, CommandKind, Intent};
 use crate::domain::engine::deduplication;
@@ -174,6 +175,7 @@ pub fn is_lapsed(state: &State, token: &Token) -> bool {
             None => state.rules.tracks_access() && accounts.oidc.person(&token.user).is_some(),
         },
         TokenKind::Session | TokenKind::Api | TokenKind::Restricted => false,
+        TokenKind::Expired { .. } => true,
     }
 }
 
@@ -230,12 +232,16 @@ pub(in crate::domain) fn is_foreign_seat(state: &State, credential: Credential, 
     token.kind == TokenKind::Job && is_lapsed(state, token) && state.accounts.derived.asker_of(seat) != Some(token.id)
 }
 
-/// Returns the events for expired tokens. Each of them ends, unless it is a login that is kept for its seats.
+/// Returns the events for expired tokens. Each of them ends, unless it is missed, or a login that is kept for its seats.
 pub(in crate::domain) fn expire(state: &State, ids: Vec<u64>, at: Moment) -> Vec<Event> {
-    let (lapsing, ids): (Vec<u64>, Vec<u64>) =
+    let (lapsing, mut ids): (Vec<u64>, Vec<u64>) =
         ids.into_iter().partition(|id| state.accounts.derived.survives_expiry(*id));
 
     let mut events = Vec::new();
+    ids.retain(|id| {
+        let missed = state.accounts.tokens.get(*id).and_then(|token| token_use::missed(state, token));
+        missed.map(|token| events.push(Event::TokenPut { token })).is_none()
+    });
     if !ids.is_empty() {
         events.push(Event::TokensEnded { ids });
     }

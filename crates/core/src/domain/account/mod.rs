@@ -39,10 +39,11 @@ use super::limits::Limits;
 use super::name::{MAX_NAME_CHARS, Name, Set, SlaveId, check_new_name, check_range, check_text, is_name};
 use super::refusal::Refusal;
 use super::seat::event::{EndCause, SeatEvent};
+use super::seat::rules::Principal;
 use super::slave::pattern;
 use super::state::{FIRST_RULES, State};
 use super::time::Moment;
-use super::{evolve, seat};
+use super::{evolve, gate, seat};
 use crate::codec::sha256::Hash;
 use crate::domain::stored::words::Word;
 
@@ -122,7 +123,9 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
             }
             Ok(events)
         }
-        UserCommand::ChangePassword { name, password } => change_password(state, intent, name, password),
+        UserCommand::ChangePassword { name, password, ends_tokens } => {
+            change_password(state, intent, name, password, *ends_tokens)
+        }
         UserCommand::DeleteUser { name } => delete_user(state, name),
         UserCommand::PutRole { name, rights } => put_role(state, intent, name, rights),
         UserCommand::DeleteRole { name } => delete_role(state, name),
@@ -256,8 +259,9 @@ fn edit_user(
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     if ends_logins {
-        let keep_none = |_: &Token| false;
-        events.extend(end_logins(state, name, keep_none));
+        let is_kept = |token: &Token| token.kind.is_api();
+        events.extend(end_tokens(state, name, is_kept));
+        events.extend(gate::agent::stop_enforcing(state, name));
         if state.rules.tracks_access() {
             let select_all = |_: u64| true;
             events.extend(end_waiting(state, name, select_all));
@@ -286,11 +290,17 @@ fn check_managed_after(state: &State, events: &[Event], last_manager: &Name) -> 
 }
 
 /// Changes a password, and ends what the old one may have obtained: the user's logins, except the one that sent the
-/// command, and the tokens of their seats.
+/// command, the tokens of their seats and, if `ends_tokens` is true, their other API tokens.
 ///
 /// Users who change their own password keep a seat whose token came from an API token that is still valid. Ending it
 /// would protect nothing, because that API token could take another seat. A reset by somebody else ends it anyway.
-fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name) -> Result<Vec<Event>, Refusal> {
+fn change_password(
+    state: &State,
+    intent: &Intent,
+    name: &Name,
+    password: &Name,
+    ends_tokens: bool,
+) -> Result<Vec<Event>, Refusal> {
     let before = find_user(state, name)?;
     check_password(password)?;
     let is_own = *name == intent.actor.user;
@@ -304,19 +314,23 @@ fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name)
         Credential::Password { .. } | Credential::System | Credential::IdToken => None,
     };
     let keeps_api_seats = is_own && state.rules.keeps_api_seats();
-    let is_kept =
-        |token: &Token| Some(token.id) == sender || (keeps_api_seats && derived::has_valid_api_source(state, token));
+    let is_kept = |token: &Token| {
+        let is_api = token.kind.is_api() || token.kind.is_expired();
+        Some(token.id) == sender
+            || (is_api && !ends_tokens)
+            || (keeps_api_seats && derived::has_valid_api_source(state, token))
+    };
 
     let user = User { password: password.clone(), password_version: before.password_version + 1, ..before.clone() };
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
-    events.extend(end_logins(state, name, is_kept));
+    events.extend(end_tokens(state, name, is_kept));
     Ok(events)
 }
 
-/// Revokes all of a user's tokens other than API tokens and those that are kept. Seats end with their tokens.
-fn end_logins(state: &State, name: &Name, is_kept: impl Fn(&Token) -> bool) -> Vec<Event> {
-    let logins = state.accounts.tokens.of_user(name).filter(|token| !token.kind.is_api() && !is_kept(token));
-    let ids: Vec<u64> = logins.map(|token| token.id).collect();
+/// Revokes a user's tokens, except those that are kept. Seats end with their tokens.
+fn end_tokens(state: &State, name: &Name, is_kept: impl Fn(&Token) -> bool) -> Vec<Event> {
+    let ids: Vec<u64> =
+        state.accounts.tokens.of_user(name).filter(|token| !is_kept(token)).map(|token| token.id).collect();
     if ids.is_empty() {
         return Vec::new();
     }
@@ -347,6 +361,8 @@ fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
         events.push(Event::TokensEnded { ids });
     }
     events.push(Event::UserDeleted { name: name.clone() });
+    events.extend(seat::rules::withdraw_grants(state, &Principal::User(name.clone())));
+    events.extend(gate::agent::stop_enforcing(state, name));
     check_managed_after(state, &events, name)?;
     Ok(events)
 }
@@ -526,7 +542,7 @@ pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     for id in ids {
         state.accounts.derived.token_ended(*id);
         let Some(token) = state.accounts.tokens.remove(*id) else { continue };
-        if state.rules.remembers_expired_tokens() && token.expires <= state.now {
+        if state.rules.remembers_expired_tokens() && token.end() <= state.now {
             state.accounts.remember_expired(&token);
         }
     }

@@ -87,7 +87,7 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
     restricted::check(state, intent)?;
 
     let is_denied_to_seat_token =
-        |right| seat_token::WITHHELD.contains(&right) && seat_token::seat_of(state, actor.credential).is_some();
+        |right| !seat_token::has_right(state, right) && seat_token::seat_of(state, actor.credential).is_some();
     match intent.command.spec().needs {
         Needs::System if is_system => Ok(()),
         Needs::IdToken if actor.credential == Credential::IdToken => Ok(()),

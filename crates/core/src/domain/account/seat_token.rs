@@ -1,7 +1,6 @@
 //! Restrictions on seat tokens.
 //!
-//! A seat token is exposed to the job that runs on the seat, so it must not be able to manage credentials or access
-//! other seats. It keeps the user's remaining rights, because some programs receive no other token when they log in.
+//! A seat token is exposed to the job that runs on the seat, so it must be good for nothing but that seat.
 
 use super::user::{Credential, Right, Token, UserCommand};
 use crate::domain::command::{Command, Intent};
@@ -10,8 +9,14 @@ use crate::domain::refusal::Refusal;
 use crate::domain::seat::{SeatCommand, Session};
 use crate::domain::state::State;
 
-/// The rights that a seat's token never has.
-pub const WITHHELD: [Right; 4] = [Right::ManageUsers, Right::ManageTrust, Right::ManageCluster, Right::ManageSeats];
+/// Returns true if a seat's token has a right, provided that its user does.
+#[must_use]
+pub fn has_right(state: &State, right: Right) -> bool {
+    if state.rules.limits_seat_tokens_to_seats() {
+        return right == Right::TakeSeats;
+    }
+    !matches!(right, Right::ManageUsers | Right::ManageTrust | Right::ManageCluster | Right::ManageSeats)
+}
 
 /// Returns the seat to which a credential is limited. Always `None` before rules version 7.
 #[must_use]
@@ -30,7 +35,7 @@ impl Token {
     #[must_use]
     pub fn is_alive(&self, state: &State) -> bool {
         let credential = Credential::Token { id: self.id, version: self.version };
-        self.expires > state.now
+        (self.expires > state.now && !self.kind.is_expired())
             || state.accounts.derived.survives_expiry(self.id)
             || seat_of(state, credential).is_some_and(|seat| seat.is_alive(state))
     }

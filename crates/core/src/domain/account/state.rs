@@ -62,7 +62,9 @@ impl Accounts {
 
     pub(super) fn remember_expired(&mut self, token: &Token) {
         match token.kind {
-            TokenKind::Api | TokenKind::Restricted => self.expired_tokens.insert(token.expires, token.hash),
+            TokenKind::Api | TokenKind::Restricted | TokenKind::Expired { .. } => {
+                self.expired_tokens.insert(token.end(), token.hash)
+            }
             TokenKind::Session | TokenKind::Job => self.expired_logins.insert(token.expires, token.hash),
             TokenKind::Seat => {}
         }

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::token_use::NOTICE_MS;
 use super::user::{Token, TokenKind};
 use crate::codec::sha256::Hash;
 use crate::domain::name::{Map, Name, Set};
@@ -21,8 +20,7 @@ pub struct Tokens {
     /// Number of job logins per user.
     #[serde(skip)]
     job_logins: Map<Name, usize>,
-    /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`]. Only these cause a warning
-    /// before they expire.
+    /// The ends of the long-lived API tokens. Only these cause a warning.
     #[serde(skip)]
     long_lived: Set<(Moment, u64)>,
     /// The last recorded use of each token, by id. Checkpointed in separate chunks.
@@ -109,12 +107,12 @@ impl Tokens {
     }
 
     /// Inserts a token, or replaces the one with its id. Its owner never changes, and its kind only from one kind of
-    /// API token to the other.
+    /// API token to another.
     pub fn insert(&mut self, token: Token) {
         if let Some(before) = self.by_id.get(&token.id) {
             self.by_hash.remove(&before.hash);
             self.deadlines.remove(&(before.expires, before.id));
-            self.long_lived.remove(&(before.expires, before.id));
+            self.long_lived.remove(&(before.end(), before.id));
         } else {
             self.update_count(&token, |count| count + 1);
         }
@@ -122,8 +120,8 @@ impl Tokens {
         self.by_hash.insert(token.hash, token.id);
         self.by_owner.insert((token.user.clone(), token.id));
         self.deadlines.insert((token.expires, token.id));
-        if token.kind.is_api() && token.expires > token.created.plus_ms(NOTICE_MS) {
-            self.long_lived.insert((token.expires, token.id));
+        if token.is_long_lived() {
+            self.long_lived.insert((token.end(), token.id));
         }
         self.by_id.insert(token.id, token);
     }
@@ -134,7 +132,7 @@ impl Tokens {
         self.by_hash.remove(&token.hash);
         self.by_owner.remove(&(token.user.clone(), id));
         self.deadlines.remove(&(token.expires, id));
-        self.long_lived.remove(&(token.expires, id));
+        self.long_lived.remove(&(token.end(), id));
         self.last_used.remove(&id);
         self.update_count(&token, |count| count.saturating_sub(1));
         Some(token)
@@ -145,7 +143,7 @@ impl Tokens {
         let counts = match token.kind {
             TokenKind::Seat => return,
             TokenKind::Job => &mut self.job_logins,
-            TokenKind::Session | TokenKind::Api | TokenKind::Restricted => &mut self.counts,
+            TokenKind::Session | TokenKind::Api | TokenKind::Restricted | TokenKind::Expired { .. } => &mut self.counts,
         };
         let count = change(counts.get(&token.user).copied().unwrap_or(0));
         if count == 0 {

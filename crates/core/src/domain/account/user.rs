@@ -149,6 +149,8 @@ pub enum TokenKind {
     Restricted,
     /// A login that a job got for its ID token. It cannot create credentials.
     Job,
+    /// A former API token, which is only [kept as a warning](super::token_use) and authenticates nothing.
+    Expired { was_restricted: bool },
 }
 
 impl TokenKind {
@@ -161,7 +163,13 @@ impl TokenKind {
     /// Returns true for a login or an API token that cannot create credentials.
     #[must_use]
     pub const fn is_restricted(self) -> bool {
-        matches!(self, TokenKind::Restricted | TokenKind::Job)
+        matches!(self, TokenKind::Restricted | TokenKind::Job | TokenKind::Expired { was_restricted: true })
+    }
+
+    /// Returns true for a token that is only kept as a warning.
+    #[must_use]
+    pub const fn is_expired(self) -> bool {
+        matches!(self, TokenKind::Expired { .. })
     }
 }
 
@@ -181,7 +189,7 @@ pub struct Token {
     pub label: Name,
     /// The creation time.
     pub created: Moment,
-    /// The expiry time.
+    /// The time at which the token is removed. Show [`Token::end`] instead.
     pub expires: Moment,
 }
 
@@ -218,6 +226,8 @@ pub enum UserCommand {
         name: Name,
         /// argon2id hash in PHC form.
         password: Name,
+        /// True to revoke the user's API tokens too, except the sender's (since rules version 17).
+        ends_tokens: bool,
     },
     /// Deletes a user and their tokens.
     DeleteUser { name: Name },

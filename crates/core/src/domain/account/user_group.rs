@@ -14,6 +14,7 @@ use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
 use crate::domain::pool::owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::seat;
+use crate::domain::seat::rules::Principal;
 use crate::domain::state::{FIRST_RULES, State};
 use crate::domain::stored::words::Word;
 
@@ -176,7 +177,7 @@ pub(in crate::domain) fn edit(
     Ok(events)
 }
 
-/// Deletes a group, but not its members' accounts. Its pools are left without an owner.
+/// Deletes a group, but not its members' accounts. Its pools are left without an owner, and its seats unreserved.
 pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> Result<Vec<Event>, Refusal> {
     let group = find_group(state, name)?;
     super::check_roles(state, intent, &group.roles)?;
@@ -184,6 +185,7 @@ pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> 
 
     let mut events = vec![Event::UserGroupDeleted { name: name.clone() }];
     events.extend(owner::disown(state, name));
+    events.extend(seat::rules::withdraw_grants(state, &Principal::Group(name.clone())));
     events.extend(people::end_unlinked(state, name, &Set::new()));
     Ok(events)
 }

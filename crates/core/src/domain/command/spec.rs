@@ -184,7 +184,13 @@ impl UserCommand {
             UserCommand::EditUser { source, .. } => {
                 undated(Kind::EditUser, USERS).since_if(source.is_some(), RULES_8, "binding a user to a source")
             }
-            UserCommand::ChangePassword { name, .. } => undated(Kind::ChangePassword, own(Owner::User(name))),
+            UserCommand::ChangePassword { name, ends_tokens, .. } => {
+                undated(Kind::ChangePassword, own(Owner::User(name))).since_if(
+                    *ends_tokens,
+                    RULES_17,
+                    "ending tokens with a password, instead of with `token revoke`,",
+                )
+            }
             UserCommand::DeleteUser { .. } => undated(Kind::DeleteUser, USERS),
             UserCommand::PutRole { .. } => undated(Kind::PutRole, USERS),
             UserCommand::DeleteRole { .. } => undated(Kind::DeleteRole, USERS),

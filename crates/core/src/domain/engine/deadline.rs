@@ -37,6 +37,7 @@ pub(in crate::domain) fn cost(events: &[Event]) -> usize {
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
         Event::Gate(event) if matches!(**event, gate::GateEvent::Swept { .. }) => SWEEP_COST,
         Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. })
+        | Event::TokenPut { .. }
         | Event::Oidc(_)
         | Event::Gate(_)
         | Event::UsageAdjusted(_) => 1,

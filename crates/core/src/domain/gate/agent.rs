@@ -263,6 +263,14 @@ fn make_room(state: &State, user: &Name) -> Result<Option<Event>, Refusal> {
     }
 }
 
+/// Withdraws the gates that a user's agents have reported, because they can no longer report that one has opened.
+pub(in crate::domain) fn stop_enforcing(state: &State, user: &Name) -> Vec<Event> {
+    let keys = state.gates.agents.of_user(user, Name::default()).map(|(key, _)| key);
+    let enforcing =
+        keys.filter(|key| state.rules.cleans_up_after_accounts() && !state.gates.today.of_agent(key).is_empty());
+    enforcing.map(|key| GateEvent::Enforced { key: key.clone(), pools: Arc::default() }.into()).collect()
+}
+
 pub(super) fn forget(state: &State, host: &Name) -> Vec<Event> {
     state.gates.agents.by_key.keys().filter(|key| key.host == *host).map(forgotten).collect()
 }

@@ -268,3 +268,31 @@ pub(super) fn reserve(
     let event = SeatEvent::Reserved { seat_type: seat_type.clone(), principal: principal.clone(), seats };
     Ok(vec![Event::Seat(event)])
 }
+
+/// Removes the allow entries, priorities and reservations of a user or group that is being deleted, so that a namesake
+/// does not inherit them. An allow list that becomes empty admits nobody. Deny entries and limits stay, because a
+/// provider's person can return.
+pub(in crate::domain) fn withdraw_grants(state: &State, principal: &Principal) -> Vec<Event> {
+    if !state.rules.cleans_up_after_accounts() {
+        return Vec::new();
+    }
+
+    let mut events = Vec::new();
+    for (seat_type, current) in &state.seats.rules {
+        let mut rules = Box::new(SeatRules::clone(current));
+        let was_allowed = rules.allow.as_mut().and_then(|allow| allow.remove(principal)).is_some();
+        if rules.priorities.remove(principal).is_some() || was_allowed {
+            events.push(Event::Seat(SeatEvent::RulesSet { seat_type: seat_type.clone(), rules }));
+        }
+    }
+    for ((seat_type, holder), reservation) in &state.seats.reservations {
+        if holder == principal && reservation.seats > 0 {
+            events.push(Event::Seat(SeatEvent::Reserved {
+                seat_type: seat_type.clone(),
+                principal: holder.clone(),
+                seats: 0,
+            }));
+        }
+    }
+    events
+}

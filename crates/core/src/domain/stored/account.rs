@@ -94,12 +94,15 @@ pub(in crate::domain) enum StoredUserCommand {
         source: Option<Name>,
     },
     Oidc(OidcCommand),
+    ChangePasswordAndEndTokens {
+        name: Name,
+        password: Name,
+    },
 }
 
 conversions! {
     StoredUserCommand <=> UserCommand;
     same:
-        ChangePassword { name, password },
         DeleteUser { name },
         PutRole { name, rights },
         DeleteRole { name },
@@ -114,6 +117,10 @@ conversions! {
         RecordTokenUse { ids },
         Oidc(inner);
 
+    [StoredUserCommand::ChangePassword { name, password }]
+        <=> [UserCommand::ChangePassword { name, password, ends_tokens: false }];
+    [StoredUserCommand::ChangePasswordAndEndTokens { name, password }]
+        <=> [UserCommand::ChangePassword { name, password, ends_tokens: true }];
     [StoredUserCommand::CreateUser { name, password, roles, slave }]
         <=> [UserCommand::CreateUser { name, password, roles, slave, source: None }];
     [StoredUserCommand::CreateBoundUser { name, password, roles, slave, source }]

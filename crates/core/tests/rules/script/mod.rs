@@ -269,7 +269,9 @@ impl Script {
                 slave: None,
                 source: None,
             },
-            "password" => UserCommand::ChangePassword { name: user, password: "$argon2id$2".into() },
+            "password" => {
+                UserCommand::ChangePassword { name: user, password: "$argon2id$2".into(), ends_tokens: false }
+            }
             "drop" => UserCommand::DeleteUser { name: user },
             "role" => {
                 let named =

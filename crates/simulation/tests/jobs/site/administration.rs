@@ -72,7 +72,11 @@ impl Site {
             return;
         }
 
-        let new_password = Command::User(UserCommand::ChangePassword { name: user.into(), password: "$new".into() });
+        let new_password = Command::User(UserCommand::ChangePassword {
+            name: user.into(),
+            password: "$new".into(),
+            ends_tokens: false,
+        });
         match change {
             AccountChange::NewPassword => {
                 let credential = Credential::Password { version: account.password_version };

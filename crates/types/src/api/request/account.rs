@@ -106,13 +106,26 @@ pub struct UserChanges {
 pub struct NewPassword {
     /// The new password, 8 to 1024 bytes long.
     pub password: Password,
+    /// Whether to revoke the user's API tokens, except the one that sends this request. If the user has any, this is
+    /// required, and omitting it gives the error `tokens_undecided`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_tokens: Option<bool>,
 }
 
 impl NewPassword {
+    /// The code of the error for a request that lacks `end_tokens`, although the user has API tokens.
+    pub const UNDECIDED: &str = "tokens_undecided";
+
     /// Creates the request body.
     #[must_use]
     pub fn new(password: impl Into<String>) -> NewPassword {
-        NewPassword { password: Password(password.into()) }
+        NewPassword { password: Password(password.into()), end_tokens: None }
+    }
+
+    /// Decides whether the user's other API tokens end.
+    #[must_use]
+    pub fn ending_tokens(self, end_tokens: Option<bool>) -> NewPassword {
+        NewPassword { end_tokens, ..self }
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod ended_seats;
 pub(crate) mod oidc;
+pub(crate) mod password;
+mod seat_rules;
 pub(super) mod token_attention;
 pub(crate) mod user_group;
 
@@ -70,8 +72,9 @@ pub(in crate::native) fn get_user(call: &Call) -> Result {
 
 pub(in crate::native) async fn delete_user(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = UserCommand::DeleteUser { name: call.path_param(0).into() };
-    call.submit(Command::User(command), b"").await.map(|_| done())
+    let name = Name::from(call.path_param(0));
+    let reply = call.submit(Command::User(UserCommand::DeleteUser { name: name.clone() }), b"").await?;
+    Ok(seat_rules::warn(done(), &reply, &Principal::User(name)))
 }
 
 pub(in crate::native) fn list_roles(call: &Call) -> Result {
@@ -258,18 +261,6 @@ pub(in crate::native) async fn edit_user(call: &mut Call) -> Result {
     Ok(ended_seats::warn(one_user(&reply.view.state, &name, StatusCode::OK)?, &reply.outcome))
 }
 
-pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
-    let name = call.path_param(0).to_owned();
-    require_self_or(call, &name, Right::ManageUsers)?;
-    let (request, _) = call.json::<schema::NewPassword>().await?;
-    check_password(&request.password.0)?;
-    let password = call.cx.access.hash(request.password.0).await?;
-    let command = UserCommand::ChangePassword { name: name.into(), password };
-    // A fixed text stands in for the body when retries are compared, so that no fast hash of the password is stored.
-    let reply = call.submit(Command::User(command), b"password").await?;
-    Ok(ended_seats::warn(done(), &reply.outcome))
-}
-
 pub(in crate::native) async fn unlock_user(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     call.no_body().await?;
@@ -308,6 +299,11 @@ pub(in crate::native) async fn put_role(call: &mut Call) -> Result {
     one_role(&reply.view.state, &name)
 }
 
+/// Returns a token's id, followed by its label if it has one.
+fn token_name(Token { id, label, .. }: &Token) -> String {
+    if label.is_empty() { id.to_string() } else { format!("{id} ({label})") }
+}
+
 fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
     schema::Token {
         id: token.id,
@@ -315,7 +311,7 @@ fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
         kind: token_kind(token.kind),
         label: token.label.to_string(),
         created: token.created.into(),
-        expires: token.expires.unless_never(),
+        expires: token.end().unless_never(),
         restricted: token.kind.is_restricted(),
         last_used: last_used.map(Into::into),
     }

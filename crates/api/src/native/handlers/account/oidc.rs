@@ -169,7 +169,7 @@ fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
         problem,
     });
     let providers: Vec<_> = providers.collect();
-    let problems = unknown_providers(&call.view().state, &providers);
+    let problems = unknown_providers(&call.cx, &call.view().state);
 
     let node = call.cx.replica.status().node;
     let settings_hash = call.cx.oidc.settings_hash();
@@ -180,27 +180,36 @@ fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
     schema::OidcStatus { node, settings_hash, providers, problems, warnings, token: None }
 }
 
-/// Describes the trust rules and group links whose provider this node lacks.
-fn unknown_providers(state: &State, providers: &[schema::OidcProvider]) -> Vec<String> {
-    let mut problems = BTreeSet::new();
-    let mut check = |noun: &str, name: &Name, provider: &Name, kind: OidcProviderKind| {
-        if !providers.iter().any(|known| *provider == known.name && known.kind == kind) {
-            let text = format!("{noun} {name} refers to {provider}, which is not a provider for {kind} on this node");
-            problems.insert(text);
-        }
-    };
+/// Returns the trust rules and group links whose provider this node lacks: the owner, the provider and its kind.
+fn unserved<'a>(cx: &'a Context, state: &'a State) -> impl Iterator<Item = (&'a Name, &'a Name, OidcProviderKind)> {
+    let oidc = &state.accounts.oidc;
+    let rules = oidc
+        .trust
+        .iter()
+        .flat_map(|(user, rules)| rules.iter().map(move |rule| (user, &rule.provider, OidcProviderKind::Jobs)));
+    let links = oidc
+        .links
+        .iter()
+        .flat_map(|(group, links)| links.iter().map(move |link| (group, &link.provider, OidcProviderKind::People)));
+    rules.chain(links).filter(|(_, provider, kind)| {
+        cx.oidc
+            .named(provider)
+            .is_none_or(|known| known.settings.is_for_people() != (*kind == OidcProviderKind::People))
+    })
+}
 
-    for (user, rules) in &state.accounts.oidc.trust {
-        for rule in rules {
-            check("user", user, &rule.provider, OidcProviderKind::Jobs);
-        }
-    }
-    for (group, links) in &state.accounts.oidc.links {
-        for link in links {
-            check("user group", group, &link.provider, OidcProviderKind::People);
-        }
-    }
-    problems.into_iter().take(MAX_PROBLEMS).collect()
+/// Returns the providers that accounts refer to, but that this node lacks, such as after a restore without its settings.
+#[must_use]
+pub fn missing_providers<'a>(cx: &'a Context, state: &'a State) -> BTreeSet<&'a str> {
+    unserved(cx, state).map(|(_, provider, _)| provider.as_str()).collect()
+}
+
+fn unknown_providers(cx: &Context, state: &State) -> Vec<String> {
+    let problems = unserved(cx, state).map(|(name, provider, kind)| {
+        let noun = if kind == OidcProviderKind::Jobs { "user" } else { "user group" };
+        format!("{noun} {name} refers to {provider}, which is not a provider for {kind} on this node")
+    });
+    problems.collect::<BTreeSet<_>>().into_iter().take(MAX_PROBLEMS).collect()
 }
 
 /// Returns the trust rules that do not identify their holder and are not marked as intended, each with its user.
@@ -226,10 +235,14 @@ pub(in crate::native) fn broad_rule_findings<'a>(
 }
 
 /// Returns a warning for each provider that this node cannot use.
-pub(in crate::native) fn provider_findings(cx: &Context) -> impl Iterator<Item = Finding<'_>> {
-    cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| {
+pub(in crate::native) fn provider_findings<'a>(cx: &'a Context, state: &'a State) -> impl Iterator<Item = Finding<'a>> {
+    let mut names = missing_providers(cx, state);
+    names.extend(
+        cx.oidc.iter().filter(|provider| provider.problem().is_some()).map(|provider| &*provider.settings.name),
+    );
+    names.into_iter().map(|name| {
         Fact::new(kinds::PROVIDER_UNAVAILABLE, Topic::Cluster).worded(move || {
-            let text = format!("this node cannot use OpenID Connect provider {}", provider.settings.name);
+            let text = format!("this node cannot use OpenID Connect provider {name}");
             (text, Advice::new("find the cause", "oidc check"))
         })
     })

@@ -1,9 +1,8 @@
-//! Findings about API tokens that are in use and expire soon.
+//! Findings about API tokens that are in use and expire soon, or have just expired.
 
-use quartermaster_core::domain::account::token_use::expiring;
+use quartermaster_core::domain::account::token_use::{LOGIN_LABEL, expiring};
 use quartermaster_core::domain::account::user::{Right, Token};
 use quartermaster_core::domain::state::State;
-use quartermaster_presentation::credentials::LOGIN_LABEL;
 use quartermaster_presentation::health::{Advice, Fact, Finding, Visibility, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
 
@@ -16,7 +15,8 @@ pub(in crate::native) fn findings<'a>(
     caller: Option<&'a Caller>,
 ) -> impl Iterator<Item = Finding<'a>> {
     expiring(state).map(move |token| {
-        let warning = Fact::new(kinds::TOKEN_EXPIRING, Topic::Token).due(token.expires);
+        let kind = if token.end() > state.now { kinds::TOKEN_EXPIRING } else { kinds::TOKEN_EXPIRED };
+        let warning = Fact::new(kind, Topic::Token).due(token.end());
         let is_visible = caller.is_some_and(|caller| caller.may(Right::ManageUsers) || token.user == caller.actor.user);
         let warning = if is_visible {
             warning.about(&token.id.to_string()).also_about(&token.user)
@@ -29,10 +29,14 @@ pub(in crate::native) fn findings<'a>(
 }
 
 fn words(state: &State, token: &Token) -> (String, Advice) {
-    let Token { id, user, label, .. } = token;
-    let label = if label.is_empty() { String::new() } else { format!(" ({label})") };
-    let time_left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
-    let text = format!("token {id}{label} of {user} is in use and expires in {time_left} ({})", token.expires);
+    let Token { id, user, .. } = token;
+    let (name, end) = (super::token_name(token), token.end());
+    let text = if end > state.now {
+        let time_left = duration::rough(end.seconds().saturating_sub(state.now.seconds()));
+        format!("token {name} of {user} is in use and expires in {time_left} ({end})")
+    } else {
+        format!("token {name} of {user} was in use when it expired ({end}), so its program is locked out")
+    };
     let (step, command) = if &*token.label == LOGIN_LABEL {
         let step = format!("sign in again on the machine that uses it; if this warning stays, run `token revoke {id}`");
         (step, "login".to_owned())
@@ -45,12 +49,12 @@ fn words(state: &State, token: &Token) -> (String, Advice) {
 /// Returns the command that creates a token with the same owner, restriction, label and lifetime.
 fn create_like(token: &Token) -> String {
     let mut command = format!("token create {}", option("--of", &token.user));
-    if token.kind.is_restricted() {
-        command += " --restricted";
+    if !token.kind.is_restricted() {
+        command += " --unrestricted";
     }
     if !token.label.is_empty() {
         command += &format!(" {}", option("--label", &token.label));
     }
-    let days = token.expires.0.saturating_sub(token.created.0) / DAY_MS;
+    let days = token.end().0.saturating_sub(token.created.0) / DAY_MS;
     format!("{command} --ttl {days}d --out FILE")
 }

@@ -6,11 +6,13 @@ use hyper::StatusCode;
 use quartermaster_core::domain::account::user::{Right, UserCommand};
 use quartermaster_core::domain::account::user_group::UserGroup;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::rules::Principal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_presentation::convert::name_list;
 
-use super::{groups_of, list_after, names, require_self_or};
+use super::{groups_of, list_after, names, require_self_or, seat_rules};
 use crate::auth::rights_of;
 use crate::condition::etag;
 use crate::native::handlers::list::Rows;
@@ -38,8 +40,9 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 
 pub(in crate::native) async fn delete(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = UserCommand::DeleteUserGroup { name: call.path_param(0).into() };
-    call.submit(Command::User(command), b"").await.map(|_| done())
+    let name = Name::from(call.path_param(0));
+    let reply = call.submit(Command::User(UserCommand::DeleteUserGroup { name: name.clone() }), b"").await?;
+    Ok(seat_rules::warn(done(), &reply, &Principal::Group(name)))
 }
 
 pub(in crate::native) fn list_rights(_call: &Call) -> Result {

@@ -81,7 +81,7 @@ fn find<'a>(
         let zone = Zone::named(&state.settings.zone);
         health::findings(cluster, backup_schedule(cx, state), move |time| zone.format(time, "%F %R"))
             .into_iter()
-            .chain(oidc::provider_findings(cx))
+            .chain(oidc::provider_findings(cx, state))
             .chain(oidc::broad_rule_findings(state, caller))
     });
 

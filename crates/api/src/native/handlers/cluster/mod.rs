@@ -245,6 +245,7 @@ fn former_members(status: &Status, state: &State) -> Vec<schema::FormerMember> {
 fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Member {
     let report = &member.report;
     let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+    let time = |seconds: u64| schema::Timestamp::from(Moment(seconds.saturating_mul(1_000)));
     let room = report.room;
     let disk = report.disk;
     schema::Member {
@@ -260,8 +261,9 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         newest_rules: report.newest_rules.map(Rules::number),
         running_ms: report.running_time.map(quartermaster_types::duration::millis),
         holds_upgrade: report.holds_upgrade,
-        certificates_end: (report.certificates.end > 0)
-            .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
+        certificates_end: (report.certificates.end > 0).then(|| time(report.certificates.end)),
+        tls_cert_start: report.certificates.tls_cert.map(|dates| time(dates.start)),
+        tls_cert_end: report.certificates.tls_cert.map(|dates| time(dates.end)),
         certificates_site: report.certificates.site.map(hex::encode),
         trusted_sites: report.certificates.trusted_sites.iter().map(hex::encode).collect(),
         certificates_error: report.certificates.error.clone(),
