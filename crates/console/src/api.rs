@@ -73,6 +73,11 @@ impl Problem {
         Refusal::from_parts(&self.error.code, &self.error.numbers)
     }
 
+    /// Returns true if the subject has changed since the user has seen it.
+    pub(super) fn is_conflict(&self) -> bool {
+        matches!(self.refusal(), Some(Refusal::ChangedMeanwhile { .. }))
+    }
+
     /// Returns true if the write may have been applied despite the error, as after a timeout.
     pub(super) fn may_have_been_done(&self) -> bool {
         self.error.done == Done::Unknown

@@ -17,6 +17,7 @@ pub mod fields;
 pub mod health;
 pub mod issuing;
 pub mod license_grants;
+pub mod losses;
 pub mod refusal_messages;
 pub mod settings;
 pub mod times;

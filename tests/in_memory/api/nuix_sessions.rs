@@ -78,7 +78,7 @@ async fn every_documented_request_keeps_a_session_alive() {
     for route in &ROUTES {
         let request = format!("{} {}", route.method, route.path);
         let (body, status) = match request.as_str() {
-            LOGIN => (credentials(), 201),
+            LOGIN => continue,
             "POST /svc/functions" => (json!({"runMs": 1}), 201),
             // The session's own logout would end it.
             "DELETE /svc/authenticatedUsers/{username}" => (json!({}), 403),
@@ -89,6 +89,19 @@ async fn every_documented_request_keeps_a_session_alive() {
         let session = Session::new().await;
         let headers = [("nuix-auth-token", session.token.as_str())];
         session.check_kept_alive_by(&headers, &request.replace(['{', '}'], ""), &body, status).await;
+    }
+}
+
+#[tokio::test]
+async fn a_login_with_an_old_token_does_not_keep_its_session_alive() {
+    for (request, body) in
+        [(LOGIN, credentials()), ("PUT /nuix-restful-service/svc/v1/authenticatedUsers/login", json!({}))]
+    {
+        let session = Session::new().await;
+        session.estate.at(LEASE_MS / 2);
+        session.send(request, &body).await;
+        session.estate.at(LEASE_MS + TWENTIETH_MS);
+        assert!(!session.is_alive(), "{request}");
     }
 }
 

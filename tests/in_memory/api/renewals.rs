@@ -24,10 +24,15 @@ async fn post(estate: &Estate, path: &str, claims: &str) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
+async fn open_stack_a(estate: &Estate) {
+    estate.ask(200, "PATCH pools/auto_generated_pool_a", json!({"slaves": ["*"]})).await;
+}
+
 /// Adds 100 GB and 2 seats until the end of 25 November, of which 50 GB and both seats are used. Returns the id.
 async fn old(estate: &Estate) -> String {
     estate.ask(201, "POST keys", json!({"public_key": public_key()})).await;
     let old = post(estate, "licenses", &claims("100GB", 2, "label = 'old'; expires = 2026-11-25")).await;
+    open_stack_a(estate).await;
     estate.report("s", 50 << 30).await;
     estate.ask(200, "PATCH seats/cad", json!({"borrow_seats": 2})).await;
     for _ in 0..2 {
@@ -198,6 +203,7 @@ async fn the_days_before_a_stack_existed_are_not_idle() {
     estate.ask(201, "POST keys", json!({"public_key": public_key()})).await;
     estate.run_until(10 * DAY);
     post(&estate, "licenses", "native stack = 'a'; quota = '100GB'").await;
+    open_stack_a(&estate).await;
 
     // The stack is idle on its first day, and busy on the next five.
     for day in 11..16 {

@@ -75,12 +75,20 @@ async fn a_server_without_a_valid_license_is_never_ok() {
 
 #[tokio::test]
 async fn an_early_renewal_needs_attention_only_if_usage_will_not_fit() {
-    for (expires, used, items) in [("2026-11-20", 40, 0), ("2026-11-30", 40, 0), ("2026-11-30", 200, 1)] {
+    let note =
+        "source_overlap_ends source s: license old expires in 7d (2026-11-30T00:00:00Z): m drops from 250 u to 150 u";
+    for (expires, used, item) in
+        [("2026-11-20", 40, ""), ("2026-11-30", 40, note), ("2026-11-30", 200, "source_license_expiring")]
+    {
         let estate = Estate::new();
         let licenses =
             [license("old", "t", ["2025-11-20", expires], 100), license("new", "t", ["2026-11-06", "2027-11-06"], 150)];
         post(&estate, "s", json!({"kind": "splunk", "licenses": licenses, "meters": [meter("m", used, 250)]})).await;
-        assert_eq!(attention(&estate).await.len(), items, "{expires} {used}");
+        let items = attention(&estate).await;
+        assert!(items.len() == usize::from(!item.is_empty()) && items.concat().starts_with(item), "{items:?}");
+
+        let loss = estate.get("renewals").await["licenses"][0]["losses"][0].clone();
+        assert_eq!(loss["before"] == 250 && loss["after"] == 150, !item.is_empty(), "{loss}");
     }
 }
 

@@ -131,7 +131,7 @@ impl Site {
                 results.push((OUTGROWN, warns));
             }
             if let Some((accepted, (_, after))) = model.acceptance_of(&license).zip(model.drop_of(&license))
-                && model.peak(license.stack, accepted.day + 1, model.today()) <= after
+                && model.peak(license.stack, accepted.day + usize::from(!accepted.did_fit), model.today()) <= after
             {
                 results.push((FITS, !warns));
             }

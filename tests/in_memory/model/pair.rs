@@ -21,6 +21,7 @@ use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus};
 use quartermaster_core::domain::state::{RULES_11, RULES_14, RULES_15, RULES_17, State};
 use quartermaster_core::domain::time::{Calendar, Moment, Stamp};
+use quartermaster_core::projection::license::expiry::Coverage;
 use quartermaster_presentation::audit::report::verify;
 use quartermaster_replica::{Replica, next_calendar};
 use quartermaster_system::identity::CurrentSigner;
@@ -147,15 +148,18 @@ impl Pair {
         }
         let replaced = (!old.is_empty()).then(|| old.iter().copied().map(license_id).collect());
         assert!(self.accepts("admin", Command::InstallLicense { license: Box::new(real), replaced }), "{license:?}");
+        self.model.spares_slaves = self.cluster.in_memory.view().state.rules.spares_licensed_slaves();
         self.model.replace(old, license);
     }
 
     pub(super) fn accept_expiry(&mut self, license: usize, undo: bool) {
-        assert!(self.accepts("admin", Command::AcceptExpiry { licenses: vec![license_id(license)], undo }));
+        let (id, state) = (license_id(license), self.cluster.in_memory.view().state);
+        let short = (!undo).then(|| [(id, Coverage::new(&state).short(&state.licensing.licenses[&id]))].into());
+        assert!(self.accepts("admin", Command::AcceptExpiry { licenses: vec![id], undo, short }));
         if undo {
             self.model.licenses[license].accepted = None;
         } else {
-            self.model.accept(license);
+            self.model.accept(license, state.rules.records_shortages());
         }
     }
 

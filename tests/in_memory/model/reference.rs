@@ -42,6 +42,8 @@ pub(crate) struct Acceptance {
     pub remaining: u64,
     pub at: u64,
     pub day: usize,
+    /// True if it has recorded that the use of the last 35 days did fit into what remains.
+    pub did_fit: bool,
 }
 
 /// The value that is used instead of a stack to refer to the seats.
@@ -225,6 +227,10 @@ pub(crate) struct Model {
     pub awaits_renewals: bool,
     /// Whether late reports move their slave, and expired licenses are remembered after their removal.
     pub has_rules_15: bool,
+    /// True if a new stack takes no slaves from a licensed one.
+    pub spares_slaves: bool,
+    /// The automatic pools that have no slaves for that reason.
+    pub empty_pools: Vec<usize>,
     /// The users who take one worker instead of two.
     pub light_users: &'static [&'static str],
 }
@@ -251,6 +257,8 @@ impl Model {
             is_down: false,
             awaits_renewals: true,
             has_rules_15: true,
+            spares_slaves: true,
+            empty_pools: Vec::new(),
             light_users: &[],
         }
     }
@@ -308,11 +316,13 @@ impl Model {
         self.drop_of(license).filter(|_| !is_accepted && !is_old)
     }
 
-    pub(crate) fn accept(&mut self, index: usize) {
+    pub(crate) fn accept(&mut self, index: usize, is_recorded: bool) {
         let license = &self.licenses[index];
         let remaining =
             if license.until() > self.now { sum(&self.installed(license.stack), license.until()) } else { 0 };
-        self.licenses[index].accepted = Some(Acceptance { remaining, at: self.now, day: self.today() });
+        let peak = self.peak(license.stack, self.today().saturating_sub(35), self.today());
+        let did_fit = is_recorded && self.drop_of(license).is_none_or(|(_, after)| peak <= after);
+        self.licenses[index].accepted = Some(Acceptance { remaining, at: self.now, day: self.today(), did_fit });
     }
 
     /// A license's acceptance, unless less would remain than was accepted.
@@ -329,15 +339,16 @@ impl Model {
     }
 
     /// True in an accepted license's last 30 days if the use of the last 35 days since then would not fit, unless it was
-    /// accepted during those days, after a shortage or on a day with as much use.
+    /// accepted during those days, and did not fit then either.
     pub(crate) fn is_outgrown(&self, license: &License) -> bool {
-        let Some((Acceptance { at, day, .. }, (_, after))) = license.accepted.zip(self.drop_of(license)) else {
+        let Some((Acceptance { at, day, did_fit, .. }, (_, after))) = license.accepted.zip(self.drop_of(license))
+        else {
             return false;
         };
         let last_days = license.expires - 30 * DAY..license.until();
-        let recent = self.peak(license.stack, (day + 1).max(self.today().saturating_sub(35)), self.today());
-        let was_short_before = (day.saturating_sub(35)..day).any(|day| self.stack_used(day, license.stack) > after);
-        let was_shown = last_days.contains(&at) && (was_short_before || self.stack_used(day, license.stack) >= recent);
+        let recent =
+            self.peak(license.stack, (day + usize::from(!did_fit)).max(self.today().saturating_sub(35)), self.today());
+        let was_shown = last_days.contains(&at) && !did_fit;
         last_days.contains(&self.now) && recent > after && !was_shown
     }
 
@@ -347,10 +358,14 @@ impl Model {
         let (amounts, acceptances): (Vec<u64>, Vec<Acceptance>) =
             old.filter_map(|old| Some((old.amount, old.accepted?))).unzip();
         let remaining = acceptances.iter().map(|accepted| accepted.remaining).max().unwrap_or(0);
+        let did_fit = acceptances.iter().any(|accepted| accepted.did_fit);
         let earliest = acceptances.into_iter().min_by_key(|accepted| accepted.at);
         let accepted = earliest.filter(|_| license.amount <= amounts.iter().sum());
 
-        self.add(License { accepted: accepted.map(|accepted| Acceptance { remaining, ..accepted }), ..license });
+        self.add(License {
+            accepted: accepted.map(|accepted| Acceptance { remaining, did_fit, ..accepted }),
+            ..license
+        });
         replaced.iter().for_each(|index| self.remove(*index));
     }
 
@@ -420,15 +435,20 @@ impl Model {
             Some(prefix) => slave.starts_with(prefix).then_some(prefix.len()),
             None => (member == slave).then_some(usize::MAX),
         };
-        let fitting = self.existing().filter_map(|(index, pool)| {
-            Some((Reverse(closeness(pool.own.map_or("*", |(_, member)| member))?), pool.stack, index))
-        });
+        let fitting =
+            self.existing().filter(|(index, _)| !self.empty_pools.contains(index)).filter_map(|(index, pool)| {
+                Some((Reverse(closeness(pool.own.map_or("*", |(_, member)| member))?), pool.stack, index))
+            });
         fitting.min().map(|(.., index)| index)
     }
 
     pub(crate) fn add(&mut self, license: License) {
         let stack = license.stack;
         if stack != SEATS && self.existing().all(|(_, pool)| pool.stack != stack) {
+            let current = self.pool_of("").map(|pool| self.pools[pool].stack);
+            let is_spared = self.spares_slaves
+                && current.is_some_and(|other| stack < other && sum(&self.installed(other), self.now) > 0);
+            self.empty_pools.extend(is_spared.then_some(self.pools.len()));
             self.pools.push(Pool {
                 name: format!("auto_generated_pool_{stack}"),
                 stack,
@@ -436,7 +456,9 @@ impl Model {
                 deleted: false,
                 created: self.now,
             });
-            self.move_known_slaves("*");
+            if !is_spared {
+                self.move_known_slaves("*");
+            }
         }
         self.licenses.push(License { added: self.now, ..license });
         self.serve();

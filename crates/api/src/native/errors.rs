@@ -79,9 +79,10 @@ pub(super) fn response(head: &Head, error: &ApiError) -> Response {
     finish_error_response(head, error, render(message))
 }
 
-/// Returns the message that the response for an error would have.
-pub(super) fn message_of(head: &Head, error: &ApiError) -> String {
-    error_message(head, error).message
+/// Returns the code and the message that the response for an error would have.
+pub(super) fn code_and_message(head: &Head, error: &ApiError) -> (&'static str, String) {
+    let ErrorMessage { code, message, .. } = error_message(head, error);
+    (code, message)
 }
 
 /// Returns the response to a lack of licensed accounts if an expiry has caused it, or else the error unchanged. The

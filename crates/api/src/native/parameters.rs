@@ -147,6 +147,8 @@ pub(super) const RENEWS: Parameter = parameter(
     Text,
     "The id of an installed license. The response shows what it would still lose at its expiry.",
 );
+pub(super) const SHOWN: Parameter =
+    parameter("shown", Text, "The console's digest of the drop that it has shown. Another drop is refused with 412.");
 pub(super) const SERIES: Parameter =
     parameter("series", OneOf(&["true", "false"]), "Revoke all revisions of the license.");
 pub(super) const SESSION_STATE: Parameter = enum_filter("state", || SeatState::WORDS.to_vec());

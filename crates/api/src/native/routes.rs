@@ -226,6 +226,7 @@ pub static ROUTES: &[Route] = &[
         "acceptExpiry",
         "Accept the drop at a license's expiry, which ends its warning; separate several ids with commas",
     )
+    .query(&[SHOWN])
     .response(page::<schema::ExpiringLicense>()),
     async_route("DELETE", "/api/v1/licenses/{id}/accept-expiry", INSTALL_LICENSES, |call| {
         Box::pin(license::acceptance::withdraw(call))

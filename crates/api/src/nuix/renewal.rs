@@ -1,4 +1,6 @@
 //! Renews the lease of a session. Nuix clients send no heartbeats, so any request with the session's token counts as one.
+//!
+//! A login is the exception. A client that logs in again with its old token would keep alive the seat that it waits for.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -30,6 +32,9 @@ pub struct Renewals(Mutex<HashSet<u64>>);
 
 /// Renews the session of the request's token if that is due.
 pub(super) async fn renew(cx: &Arc<Context>, head: &Head, served: Option<&Route>) {
+    if is_login(head) {
+        return;
+    }
     let Some((id, actor)) = due_session(cx, head).await else { return };
     if !cx.nuix_renewals.0.lock().insert(id) {
         return;
@@ -58,6 +63,12 @@ pub(super) async fn renew(cx: &Arc<Context>, head: &Head, served: Option<&Route>
     if served.is_some_and(|route| route.path != HEALTH) && matches!(consistency(head), Ok(Consistency::Linearizable)) {
         drop(timeout_at(head.deadline, renewal).await);
     }
+}
+
+/// A refused request has no route, and its path may have a prefix and a version.
+fn is_login(head: &Head) -> bool {
+    head.method == hyper::Method::PUT
+        && matches!(&head.path[..], [.., users, last] if users == "authenticatedUsers" && last == "login")
 }
 
 /// Returns the id and the holder of the token's session, if its lease is due for renewal.

@@ -124,7 +124,8 @@ pub(crate) fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
         return vec![[&license_cells[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];
     }
 
-    let rows = license.losses.iter().map(|loss| {
+    let (named, more) = quartermaster_presentation::losses::shortened(license);
+    let rows = named.iter().map(|loss| {
         let peak_text = loss.peak.map(|peak| loss.needed(peak));
         let current_text = loss.current.map(|current| loss.amount(current) + " now");
         let used = peak_text.or(current_text);
@@ -133,7 +134,8 @@ pub(crate) fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
         [&license_cells[..], &[plain(&loss.what), plain(&loss.change()), format_cell(used, Kind::Plain), days, result]]
             .concat()
     });
-    rows.collect()
+    let rest = more.map(|more| [&license_cells[..], &[more.as_str(), "-", "-", "-", "-"].map(str::to_owned)].concat());
+    rows.chain(rest).collect()
 }
 
 fn stack_row(stack: &VolumeDemand) -> Vec<String> {

@@ -118,7 +118,7 @@ pub(super) fn licenses(
         }
 
         // A cluster holds only one license per product or series, so two would replace each other on every run.
-        if let Some(slot) = exclusive_slot(&license)
+        if let Some(slot) = exclusive_slot(&license, now)
             && let Some(other) = files_by_slot.insert(slot, file)
         {
             return Err(fault(
@@ -138,10 +138,11 @@ pub(super) fn licenses(
 }
 
 /// Returns a name that this license shares with all licenses that it would replace, if there can be any. That is either
-/// a vendor's product that has only one license at a time, or a series.
-fn exclusive_slot(license: &License) -> Option<String> {
+/// a vendor's product that has only one license and one renewal at a time, or a series.
+fn exclusive_slot(license: &License, now: Moment) -> Option<String> {
     if let Some(format) = product_of(license) {
-        return Some(signing::format_name(format).to_owned());
+        let role = if license.starts > now { "renewal" } else { "license" };
+        return Some(format!("{} {role}", signing::format_name(format)));
     }
     license.terms.iter().find_map(|term| {
         let Term::Issue(issue) = term else { return None };

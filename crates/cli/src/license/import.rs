@@ -11,12 +11,12 @@ use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
-    Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, Step, name_and_id, short_id,
+    Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, Step, name_and_id, short_id,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::batch::Batch;
+use super::batch::{Batch, predict};
 use super::install_request;
 use super::issue::print_items;
 use super::issuer::{Issuer, lock_config_dir};
@@ -70,6 +70,7 @@ impl Import {
         let plan = Plan::new(&inputs, &installed, Moment(cluster.time.millis()), &mut skipped);
         let mut items: Vec<Item> = skipped.into_iter().map(skip).collect();
         let mut plan = plan?;
+        plan.skip_refused(&refusals(&client, &plan).await?);
         let choices = self.choices(&plan, &installed)?;
         fail_with(plan.decide(&choices, &installed)?.into_iter().map(Failure::from).collect())?;
 
@@ -151,6 +152,17 @@ fn read(path: &Path) -> Result<Input, Failure> {
         warnings::warn(&format!("{file} lists no licenses"));
     }
     Ok(input)
+}
+
+/// Asks the cluster which of the new copies it would refuse.
+async fn refusals(client: &Client, plan: &Plan<'_>) -> Result<Refusals, Failure> {
+    let mut refusals = Refusals::default();
+    for inquiry in plan.inquiries()? {
+        if let Some(response) = predict(client, &inquiry.query).await {
+            refusals.add(&inquiry, &response);
+        }
+    }
+    Ok(refusals)
 }
 
 /// Makes the cluster trust the keys, and lets it check every copy, which it can only do with a trusted key.
@@ -260,10 +272,15 @@ fn warn_of_leftovers(plan: &Plan<'_>) {
 }
 
 /// Reports a skipped license, and returns its item.
-fn skip(Skipped { file, name, format, reason, starts }: Skipped) -> Item {
-    let advice = starts.map(|starts| format!("; run this again from {}", times::minutes(starts)));
+fn skip(Skipped { file, name, format, reason, outlasted_by, is_warning }: Skipped) -> Item {
+    let advice = outlasted_by.map(|id| format!("; if this input is up to date, add --instead-of {}", short_id(&id)));
     let reason = format!("{reason}{}", advice.unwrap_or_default());
-    say(&plain(&format!("skipped {name} in {file}: {reason}")));
+    let line = plain(&format!("skipped {name} in {file}: {reason}"));
+    if is_warning {
+        warnings::warn(&line);
+    } else {
+        say(&line);
+    }
     Item {
         action: Outcome::Skipped,
         label: name,

@@ -3,6 +3,7 @@
 use hyper::Method;
 use quartermaster_api::response::Response;
 use quartermaster_presentation::health::ACCEPT_EXPIRY;
+use quartermaster_presentation::losses::{drop_digest, shortened};
 use quartermaster_types::api::{ExpiringLicense, LicenseWarnings, LicenseWarningsQuery};
 use serde_json::json;
 
@@ -17,6 +18,18 @@ use crate::visit::Visit;
 
 /// The checkbox that accepts the drop.
 const ACCEPTS: &str = "_accepts";
+/// The digest of the drop that the preview has shown.
+pub(super) const SHOWN: &str = "_shown";
+
+/// Remembers the drop that a preview shows, so that no other is accepted.
+pub(super) fn remember(values: &mut Values, licenses: &[ExpiringLicense]) {
+    values.set(SHOWN, drop_digest(licenses));
+}
+
+/// Returns true if the user has ticked the checkbox.
+pub(super) fn is_wanted(values: &Values) -> bool {
+    values.get(ACCEPTS) == "true"
+}
 
 /// Returns the license that the form renews, as it would be with the planned licenses. Returns `None` if it would lose
 /// nothing, or if that has been accepted.
@@ -29,10 +42,12 @@ pub(super) async fn remaining_drop(visit: &Visit, planned: &LicenseWarningsQuery
 
 /// Lists what a license loses.
 pub(super) fn section(visit: &Visit, license: &ExpiringLicense) -> Section {
-    let rows = license.losses.iter().map(|loss| {
+    let (named, more) = shortened(license);
+    let rows = named.iter().map(|loss| {
         let [what, used, _verdict] = loss_cells(loss);
         vec![what, Cell::figure(loss.amount(loss.after)), used]
     });
+    let rows = rows.chain(more.map(|more| vec![Cell::text(more), Cell::figure(""), Cell::figure("")]));
     let table =
         Table::new(&["What is lost", "Remains", "Recent peak"], rows).or("Other licenses make up for all of it.");
     let expiry = format!("The expiry of {} is {}.", license.name(), visit.clock.minute(license.expires));
@@ -49,11 +64,11 @@ pub(super) fn input(values: &Values) -> Input {
 /// Accepts the expiry if the user has asked for that. Returns the sentences for the notice of success, because the renewal
 /// is installed in any case.
 pub(super) async fn send(visit: &Visit, values: &Values) -> Vec<String> {
-    if values.get(ACCEPTS) != "true" {
+    if !is_wanted(values) {
         return Vec::new();
     }
 
-    let url = Url::api("licenses").join(visit.param("name")).join("accept-expiry");
+    let url = Url::api("licenses").join(visit.param("name")).join("accept-expiry").with("shown", values.get(SHOWN));
     let key = format!("{}-accept", values.get(KEY));
     let call = Call { key, reason: values.get(REASON).trim().to_owned(), ..Call::new(Method::POST, url, "") };
     match visit.api.write(&call).await {

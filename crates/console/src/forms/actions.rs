@@ -198,6 +198,7 @@ const LICENSES: &[Action] = &[
         confirm: Confirm::Preview,
         body: |_, _| String::new(),
         then: NextStep::Page("license"),
+        flow: Flow::Acceptance,
         ..action(ActionId::AcceptExpiry, "Accept expiry", "Accept expiry", "acceptExpiry")
     },
     Action {

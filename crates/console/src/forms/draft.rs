@@ -15,8 +15,9 @@
 use hyper::{Method, StatusCode};
 use quartermaster_api::response::Response;
 use quartermaster_replica::Consistency;
-use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
+use quartermaster_types::api::{SignedPosition, TokenAnswer};
 
+use super::acceptance::SHOWN;
 use super::action::{Action, Confirm, NextStep, fingerprint};
 use super::field::{Field, Kind};
 use super::issuing::{LicenseForm, Submission};
@@ -183,7 +184,12 @@ impl<'a> Draft<'a> {
         self.action.flow.authorize(self.visit, &self.values).await?;
 
         let api = &self.visit.api;
-        let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
+        let result = if self.action.writes() { api.write(&call).await } else { api.read(call.url).await };
+        let response = match result {
+            // A form without fields has nothing to merge, so it only needs a new preview.
+            Err(problem) if problem.is_conflict() && !self.values.get(SHOWN).is_empty() => return Ok(None),
+            result => result?,
+        };
         let Some(password) = one_time else { return self.success_response(response).await.map(Some) };
 
         let mut lead = api::warnings(&response);
@@ -273,8 +279,7 @@ impl<'a> Draft<'a> {
             self.values.set(KEY, "");
         }
 
-        let has_conflict =
-            preview.as_ref().is_err_and(|problem| matches!(problem.refusal(), Some(Refusal::ChangedMeanwhile { .. })));
+        let has_conflict = preview.as_ref().is_err_and(Problem::is_conflict);
         if has_conflict {
             // The notice of the conflict already says why the preview is new.
             self.values.take(PREVIEWED);
@@ -296,7 +301,9 @@ impl<'a> Draft<'a> {
                 preview.sections.into_iter().fold(page.lead(&self.preview_lead()), Page::section)
             }
             Ok(None) => page,
-            Err(problem) if self.was_submitted() => page.problem(problem),
+            Err(problem) if self.was_submitted() => {
+                self.kept_preview().await.fold(page.problem(problem), Page::section)
+            }
             Err(problem) => page.notice(Notice::from(problem)),
         };
 
@@ -306,6 +313,13 @@ impl<'a> Draft<'a> {
         // A form that is confirmed by name shows its preview before the user has seen the fields.
         let collapses_input = is_settled && self.action.confirm != Confirm::Name;
         page.section(Section::new("").width(width).block(self.form(collapses_input).await))
+    }
+
+    /// Returns the preview of licenses again after its confirmation has failed, because the next click confirms it.
+    async fn kept_preview(&mut self) -> impl Iterator<Item = Section> + use<> {
+        let is_confirmed = self.license.is_some() && !self.values.get(PREVIEWED).is_empty();
+        let preview = if is_confirmed { Box::pin(self.dry_run()).await.ok() } else { None };
+        preview.into_iter().flat_map(|preview| preview.sections)
     }
 
     fn is_preview_next(&self) -> bool {
@@ -374,6 +388,15 @@ impl<'a> Draft<'a> {
     }
 
     async fn dry_run(&mut self) -> Result<Preview> {
+        let shown = self.values.take(SHOWN);
+        let preview = self.new_preview().await;
+        if preview.is_err() {
+            self.values.set(SHOWN, shown);
+        }
+        preview
+    }
+
+    async fn new_preview(&mut self) -> Result<Preview> {
         if let Some(license) = &mut self.license
             && let Some(sections) = license.preview_proposal(&mut self.values).await?
         {
@@ -385,13 +408,14 @@ impl<'a> Draft<'a> {
         let response = self.visit.api.write(&Call { url, ..call.clone() }).await?;
 
         let preview = if let Some(license) = &mut self.license {
-            Preview { sections: license.preview_file(&self.values, &response).await?, changes_nothing: false }
+            Preview { sections: license.preview_file(&mut self.values, &response).await?, changes_nothing: false }
         } else {
             let edits = self.own_changes(&call);
             let changes_nothing = matches!(edits.first(), Some(Block::Empty(_)));
             let sections = preview::sections(self.visit, self.action, &self.values, edits, &response).await;
             Preview { sections, changes_nothing }
         };
+        self.action.flow.remember(&mut self.values, &response);
         self.values.set(PREVIEWED, fingerprint(&call.body));
         Ok(preview)
     }
@@ -455,7 +479,7 @@ impl<'a> Draft<'a> {
             self.values.set(KEY, uuid::Uuid::new_v4().to_string());
         }
         let files = self.license.as_ref().and(LicenseForm::hidden_field(&self.values));
-        let state = [KEY, ETAG, PREVIEWED].into_iter().chain(files).map(str::to_owned);
+        let state = [KEY, ETAG, PREVIEWED, SHOWN].into_iter().chain(files).map(str::to_owned);
         let hidden = action.fields.iter().map(Field::initial_name).chain(state);
 
         Form {

@@ -1,10 +1,12 @@
 //! What some forms do beyond sending their fields. A [`Draft`](super::Draft) asks its action's flow at each step.
 
+use quartermaster_api::response::Response;
+use quartermaster_types::api::Page;
 use serde_json::Value;
 
 use super::issuing::Purpose;
-use super::{Values, password, preview, token};
-use crate::api::{Call, Result};
+use super::{Values, acceptance, password, preview, token};
+use crate::api::{Call, Result, body};
 use crate::view::{Block, Input, Notice};
 use crate::visit::Visit;
 
@@ -23,6 +25,8 @@ pub(super) enum Flow {
     Binding,
     /// Changes the cluster's settings, which can delete data.
     Settings,
+    /// Accepts the drop that the preview has shown.
+    Acceptance,
 }
 
 impl Flow {
@@ -69,8 +73,18 @@ impl Flow {
     pub(super) fn complete(self, values: &Values, call: Call) -> Call {
         match self {
             Flow::Token => Call { body: token::body(values, &call.body), ..call },
+            Flow::Acceptance => Call { url: call.url.with("shown", values.get(acceptance::SHOWN)), ..call },
             Flow::License(_) => Call { url: call.url.with("shows_replaced", true), ..call },
             _ => call,
+        }
+    }
+
+    /// Remembers what a preview shows, if the request depends on it.
+    pub(super) fn remember(self, values: &mut Values, dry_run: &Response) {
+        if self == Flow::Acceptance
+            && let Ok(Page { items, .. }) = body(dry_run)
+        {
+            acceptance::remember(values, &items);
         }
     }
 

@@ -60,12 +60,12 @@ fn list_row(visit: &Visit, license: &License, active_group: Option<&String>, is_
         installed_state(license, is_lapsing)
     };
 
-    let accepted = license.acceptance.as_ref().map(|acceptance| format!("Accepted by {}", acceptance.user));
+    let accepted = license.acceptance.as_ref().map(|acceptance| format!("Expiry accepted by {}", acceptance.user));
     vec![
         link(visit, &license.display_name(), &license.id).note(&license.owner),
-        state,
+        accepted.into_iter().fold(state, Cell::further_note),
         entitlements(visit, license),
-        accepted.into_iter().fold(visit.clock.end(license.expires), Cell::note),
+        visit.clock.end(license.expires),
         Cell::text(words(&license.format)),
     ]
 }

@@ -155,9 +155,10 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
             [name, visit.clock.end(Some(license.expires))].into_iter()
         };
 
-        let mut losses: Vec<[Cell; 3]> = license.losses.iter().map(loss_cells).collect();
-        if losses.is_empty() {
-            losses.push([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]);
+        let (named, more) = quartermaster_presentation::losses::shortened(license);
+        let mut losses: Vec<[Cell; 3]> = named.iter().map(loss_cells).collect();
+        if let Some(text) = more.or_else(|| named.is_empty().then(|| "Nothing".to_owned())) {
+            losses.push([Cell::text(text), Cell::figure(""), Cell::text("")]);
         }
         // The buttons act on the whole license, so only its first row has them.
         let mut buttons = buttons(visit, license);

@@ -252,6 +252,12 @@ impl Cell {
         self.prose_note(Prose::plain(note.as_ref()))
     }
 
+    /// Like [`Cell::note`], but keeps an earlier plain note.
+    pub(crate) fn further_note(self, note: impl AsRef<str>) -> Cell {
+        let both = format!("{}. {}", self.note.text, note.as_ref());
+        if self.note.text.is_empty() { self.note(note) } else { self.note(both) }
+    }
+
     /// Like [`Cell::note`], for a text that may have markup.
     pub(crate) fn prose_note(self, note: Prose) -> Cell {
         if note.text == self.text { self } else { Cell { note, ..self } }

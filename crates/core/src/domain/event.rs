@@ -19,7 +19,7 @@ use super::cluster::settings::Settings;
 use super::fair_use::repeats::RefusalCount;
 use super::gate::GateEvent;
 use super::job::JobEvent;
-use super::license::acceptance::Acceptance;
+use super::license::acceptance::{Acceptance, Short};
 use super::license::issuer_key::TrustedKey;
 use super::license::{Format, License, LicenseId};
 use super::name::{Map, Name, Set, SlaveId};
@@ -246,6 +246,8 @@ pub enum Event {
     UsageCorrected(Box<UsageCorrected>),
     /// The missing data and the overlaps of a pool were settled for a range of days.
     UsageSettled(SettleUsage),
+    /// When a license's expiry was accepted, what remains of these allowances was too small for the recent use.
+    ShortagesRecorded { license: LicenseId, short: Short },
 }
 
 /// A usage report and its result.

@@ -103,7 +103,9 @@ fn decide_command<'a>(
             license::replacement::decide(state, license, replaced).map(with_acceptance)
         }
         Command::RemoveLicense { license } => license::remove(state, license),
-        Command::AcceptExpiry { licenses, undo } => license::acceptance::decide(state, &actor.user, licenses, *undo),
+        Command::AcceptExpiry { licenses, undo, short } => {
+            license::acceptance::decide(state, &actor.user, licenses, *undo, short.as_ref())
+        }
         Command::GrantBuiltin { grant } => license::grant(state, *grant),
         Command::ActivateGroup { group } => license::stack::activate(state, group),
         Command::CreatePool(create) => pool::create(state, actor, create),
@@ -164,6 +166,9 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::LicenseExpired { license } => license::expired(state, license),
         Event::ExpiryAccepted { license, acceptance } => {
             state.licensing.acceptances.insert(*license, acceptance.clone());
+        }
+        Event::ShortagesRecorded { license, short } => {
+            license::acceptance::shortages_recorded(state, license, short.clone())
         }
         Event::AcceptanceWithdrawn { license } => drop(state.licensing.acceptances.remove(license)),
         Event::WarningsReset { stack, through } => license::stack::warnings_reset(state, stack, *through),

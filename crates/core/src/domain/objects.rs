@@ -110,9 +110,9 @@ impl Event {
                     (Context, Object::AllSeatTypes)
                 ]
             }
-            Event::ExpiryAccepted { license, .. } | Event::AcceptanceWithdrawn { license } => {
-                only(Object::License(license))
-            }
+            Event::ExpiryAccepted { license, .. }
+            | Event::AcceptanceWithdrawn { license }
+            | Event::ShortagesRecorded { license, .. } => only(Object::License(license)),
             Event::WarningsReset { stack, .. } => smallvec![(Affected, Object::Stack(stack))],
             Event::GroupActivated { group } => only(Object::LicenseGroup(group)),
 

@@ -327,5 +327,11 @@ predicates! {
         /// A deleted user or group loses what seat rules grant it, and the agents of a deleted or disabled user no
         /// longer count as enforcing a gate.
         cleans_up_after_accounts,
+        /// A renewal for a product with one license at a time can be installed before its start, and takes over then.
+        renews_in_advance,
+        /// The automatic pool of a new stack takes no slaves from a stack that is licensed for them.
+        spares_licensed_slaves,
+        /// An acceptance records which amounts were too small for the recent use.
+        records_shortages,
     }
 }

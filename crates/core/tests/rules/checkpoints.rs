@@ -97,7 +97,8 @@ fn state_under_rules_15() -> State {
     run(&mut world, admin.clone(), install("removed", START + 1_000));
     run(&mut world, admin.clone(), install("accepted", START + DAY_MS / 4));
     let accepted = vec![license("accepted", 10).id];
-    run(&mut world, admin.clone(), Command::AcceptExpiry { licenses: accepted, undo: false });
+    let short = Some([(accepted[0], [["quota".into(), "enterprise".into()]].into())].into());
+    run(&mut world, admin.clone(), Command::AcceptExpiry { licenses: accepted, undo: false, short });
     world.now += 60_000;
     run(&mut world, admin, Command::RemoveLicense { license: license("removed", 10).id });
 

@@ -187,13 +187,14 @@ fn events() -> Vec<Event> {
         Event::AcceptanceWithdrawn { license: id },
         crate::accounting::sample_correction().1,
         Event::UsageSettled(SettleUsage { days: Days { from: Day(7), to: Day(9) }, pool: Some("web".into()) }),
+        Event::ShortagesRecorded { license: id, short: [["seats".into(), "review".into()]].into() },
     ])
     .collect()
 }
 
 fn acceptance() -> Acceptance {
     let remaining = vec![Remainder { kind: "seats".into(), name: "review".into(), amount: 3 }];
-    Acceptance { expires: Moment(9), remaining, user: "ann".into(), at: Moment(5) }
+    Acceptance { expires: Moment(9), remaining, user: "ann".into(), at: Moment(5), short: None }
 }
 
 /// Every event about seats, and a license that grants some.

@@ -191,6 +191,8 @@ kinds! {
         SOURCE_LICENSE_EXPIRING = source("source_license_expiring", WARNING,
             "A source's license expires within 30 days")
             .alerts(&["SourceLicenseExpiresSoon"]);
+        SOURCE_OVERLAP_ENDS = source("source_overlap_ends", NOTE,
+            "A source's limit drops within 30 days, to what a license that looks like an early renewal grants");
         SOURCE_LICENSE_EXPIRED = source("source_license_expired", PROBLEM, "A source's license has expired")
             .alerts(&["SourceLicenseExpired"]);
         SOURCE_UNLICENSED = source("source_unlicensed", PROBLEM, "A source has no valid license")

@@ -55,14 +55,15 @@ pub(super) fn to_json(feed: Node<'_, '_>) -> Value {
     })
 }
 
-/// Returns an entry's keys as strings and lists of strings.
+/// Returns an entry's keys as strings and lists of strings. A nested dictionary becomes the list of its keys.
 fn content(entry: Node<'_, '_>) -> Map<String, Value> {
     let dicts = children(entry, "content").flat_map(|node| children(node, "dict"));
     let mut fields = Map::new();
     for key in dicts.flat_map(|node| children(node, "key")) {
-        let value = match children(key, "list").next() {
-            Some(list) => children(list, "item").map(text).collect(),
-            None => Value::from(text(key)),
+        let value = match (children(key, "list").next(), children(key, "dict").next()) {
+            (Some(list), _) => children(list, "item").map(text).collect(),
+            (_, Some(dict)) => children(dict, "key").filter_map(|inner| inner.attribute("name")).collect(),
+            (None, None) => Value::from(text(key)),
         };
         fields.insert(key.attribute("name").unwrap_or_default().to_owned(), value);
     }

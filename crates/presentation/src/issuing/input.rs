@@ -2,10 +2,8 @@
 
 use quartermaster_core::domain::license::{Format, MAX_LICENSES};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_types::api::{License, LicenseState, Timestamp};
 
 use super::document::{self, Document};
-use super::original::end_ms;
 use super::terms::{self, Terms};
 use super::{Obstacle, ObstacleKind, Original, foreign};
 
@@ -24,8 +22,10 @@ pub struct Skipped {
     pub name: String,
     pub format: Format,
     pub reason: &'static str,
-    /// The time from which it can be copied, if it is only too early.
-    pub starts: Option<Timestamp>,
+    /// The id of the installed license that ends later, if that is the reason.
+    pub outlasted_by: Option<String>,
+    /// True if the user has to do something about it.
+    pub is_warning: bool,
 }
 
 impl Input {
@@ -49,51 +49,31 @@ impl Input {
     }
 
     /// Returns the licenses that can be copied, and adds the others to `skipped`.
-    pub(super) fn originals(
-        &self,
-        installed: &[License],
-        now: Moment,
-        skipped: &mut Vec<Skipped>,
-    ) -> Result<Vec<Original>, Obstacle> {
+    pub(super) fn originals(&self, now: Moment, skipped: &mut Vec<Skipped>) -> Result<Vec<Original>, Obstacle> {
         let file = &self.name;
         let mut originals = Vec::new();
         for license in &self.document.licenses {
             let terms = Terms::read(license, now).map_err(|error| {
                 Obstacle::new(ObstacleKind::InvalidTerms, format!("{} in {file}: {error}", terms::name(license)))
             })?;
-            if let Some(reason) = terms.skip {
-                skipped.push(Skipped::new(file, &terms, reason));
-                continue;
-            }
-
-            let original = Original::new(file, terms, now)?;
-            if original.is_exclusive() && original.license.state == LicenseState::NotYetValid {
-                let starts = Some(original.license.starts);
-                let reason = why_too_early(&original.license, installed);
-                skipped.push(Skipped { starts, ..Skipped::new(file, &original.terms, reason) });
-            } else {
-                originals.push(original);
+            match terms.skip {
+                Some(reason) => skipped.push(Skipped::new(file, &terms, reason)),
+                None => originals.push(Original::new(file, terms, now)?),
             }
         }
         Ok(originals)
     }
 }
 
-/// Explains why a license has to wait. A cluster holds only one license of its product, so it cannot take over by itself.
-fn why_too_early(renewal: &License, installed: &[License]) -> &'static str {
-    let ends_first = |old: &License| {
-        old.format == renewal.format && old.state == LicenseState::Valid && end_ms(old) <= renewal.starts.millis()
-    };
-    if installed.iter().any(ends_first) {
-        "it has not begun, and cannot be installed in advance, so a gap will follow the installed license's expiry; do not \
-         accept that expiry, because its warning is your only reminder"
-    } else {
-        "it has not begun"
-    }
-}
-
 impl Skipped {
     pub(super) fn new(file: &str, terms: &Terms, reason: &'static str) -> Skipped {
-        Skipped { file: file.to_owned(), name: terms.name.clone(), format: terms.format, reason, starts: None }
+        Skipped {
+            file: file.to_owned(),
+            name: terms.name.clone(),
+            format: terms.format,
+            reason,
+            outlasted_by: None,
+            is_warning: false,
+        }
     }
 }

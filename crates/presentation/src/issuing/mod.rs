@@ -11,6 +11,7 @@ mod input;
 mod original;
 pub mod own;
 mod plan;
+mod refusals;
 mod terms;
 mod unsigned;
 
@@ -20,8 +21,9 @@ pub use original::{Original, can_renew};
 pub use plan::{Choices, Plan, Step};
 use quartermaster_types::api::License;
 use quartermaster_types::text::controls_terminal;
+pub use refusals::{Inquiry, MAX_JUDGED, Refusals, scratch_query};
 use serde::Serialize;
-pub use unsigned::{UnsignedLicense, scratch_key};
+pub use unsigned::UnsignedLicense;
 
 /// Number of digits of a license's id in a message.
 const SHORT_ID_DIGITS: usize = 12;

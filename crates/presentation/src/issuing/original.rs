@@ -32,9 +32,15 @@ impl Original {
         self.terms.format
     }
 
-    /// Returns true if a cluster holds only one license of this product.
+    /// Returns true if a cluster holds only one license of this product, and one renewal that waits.
     pub(super) const fn is_exclusive(&self) -> bool {
         matches!(self.terms.format, Format::Redis | Format::Elastic)
+    }
+
+    /// Returns true if both licenses have begun, or neither has.
+    pub(super) fn is_concurrent_with(&self, other: &License) -> bool {
+        let has_begun = |license: &License| license.starts.millis() <= self.now.0;
+        has_begun(&self.license) == has_begun(other)
     }
 
     pub fn describe(&self) -> String {

@@ -10,6 +10,7 @@ use quartermaster_types::api::{License, LicenseState, Term};
 
 use super::original::{Original, end_ms};
 use super::own::{STACK, check_not_for_program};
+use super::refusals::NOT_BEGUN;
 use super::{Input, Obstacle, ObstacleKind, Outcome, Skipped, UnsignedLicense, name_and_id};
 
 /// The user's decisions about the obstacles of a plan.
@@ -30,6 +31,8 @@ pub struct Step<'a> {
     /// The license to install, or `None` if the copy stays as it is.
     pub new: Option<License>,
     pub replaced: Vec<&'a License>,
+    /// The installed license that ends later, for whose sake this one is left out.
+    outlasted_by: Option<&'a License>,
 }
 
 pub struct Plan<'a> {
@@ -40,7 +43,7 @@ pub struct Plan<'a> {
     listed_formats: Vec<&'static str>,
 }
 
-impl Step<'_> {
+impl<'a> Step<'a> {
     pub fn outcome(&self) -> Outcome {
         match (&self.new, &*self.replaced) {
             (None, _) if self.original.terms.skip.is_some() => Outcome::Skipped,
@@ -52,7 +55,37 @@ impl Step<'_> {
 
     pub fn skipped(&self) -> Option<Skipped> {
         let Original { file, terms, .. } = &self.original;
-        terms.skip.map(|reason| Skipped::new(file, terms, reason))
+        let outlasted_by = self.outlasted_by.map(|old| old.id.clone());
+        let is_warning = outlasted_by.is_some() || terms.skip == Some(NOT_BEGUN);
+        terms.skip.map(|reason| Skipped { outlasted_by, is_warning, ..Skipped::new(file, terms, reason) })
+    }
+
+    pub(super) fn skip(&mut self, reason: &'static str) {
+        self.original.terms.skip = Some(reason);
+        self.new = None;
+        self.replaced.clear();
+    }
+
+    /// Adds the installed licenses that a product's new license replaces, unless they outlast it. Returns an obstacle if it
+    /// may belong to another server.
+    fn succeed(&mut self, installed: &[&'a License], choices: &Choices) -> Option<Obstacle> {
+        let (original, new) = (&self.original, self.new.as_ref()?);
+        let mut ended = self.replaced.clone();
+        for &old in installed.iter().filter(|old| old.format == new.format) {
+            let is_waiting = new.state == LicenseState::NotYetValid;
+            if original.is_concurrent_with(old) || (!is_waiting && end_ms(old) <= end_ms(new)) {
+                self.replaced.push(old);
+                ended.push(old);
+            } else if is_waiting {
+                // The cluster removes it when the renewal starts.
+                ended.push(old);
+            }
+        }
+
+        ended.retain(|old| !choices.instead_of.contains(&old.id));
+        let obstacle = ended.iter().find_map(|old| check_successor(original, new, old).err());
+        self.outlasted_by = ended.into_iter().find(|old| obstacle.is_none() && outlasts(old, new));
+        obstacle
     }
 
     pub fn unsigned(&self) -> UnsignedLicense {
@@ -92,15 +125,11 @@ impl<'a> Plan<'a> {
         let mut files = Vec::new();
         let mut listed_formats = Vec::new();
         for input in inputs {
-            let skipped_before = skipped.len();
-            files.push(input.originals(installed, now, skipped)?);
-            // The installed copy is still needed until a license that has not begun replaces it.
-            if skipped[skipped_before..].iter().all(|license| license.starts.is_none()) {
-                listed_formats.extend(input.document.lists_all.map(format_name));
-            }
+            files.push(input.originals(now, skipped)?);
+            listed_formats.extend(input.document.lists_all.map(format_name));
         }
 
-        let step = |original| Step { original, copy: None, new: None, replaced: Vec::new() };
+        let step = |original| Step { original, copy: None, new: None, replaced: Vec::new(), outlasted_by: None };
         let mut steps: Vec<Step<'a>> = distinct(files, installed)?.into_iter().map(step).collect();
         let mut unmatched: Vec<&License> = installed.iter().filter(|license| license.key.is_some()).collect();
 
@@ -120,6 +149,9 @@ impl<'a> Plan<'a> {
         }
 
         for step in &mut steps {
+            // A product's installed license is either replaced, or still needed.
+            listed_formats.retain(|format| !step.original.is_exclusive() || *format != step.original.license.format);
+
             let new = step.original.preview(step.copy)?;
             let is_current = |copy: &License| copy.state != LicenseState::Untrusted && step.original.agrees_with(copy);
             if new.state == LicenseState::Expired {
@@ -151,9 +183,9 @@ impl<'a> Plan<'a> {
     /// still has it, because the next import would bring it back.
     pub fn keeps(&self, license: &License) -> bool {
         let is_replaced = |step: &Step<'_>| {
-            // The cluster itself removes the built-in license that gives way to Elasticsearch's.
-            let is_built_in = license.key.is_none() && step.original.is_exclusive() && step.original.can_renew(license);
-            is_built_in || step.replaced.iter().any(|old| old.id == license.id)
+            // The cluster itself removes a built-in license, and the one from which a renewal takes over.
+            let gives_way = step.original.is_exclusive() && step.original.can_renew(license);
+            gives_way || step.replaced.iter().any(|old| old.id == license.id)
         };
         self.changes().next().is_some() && !self.changes().any(is_replaced)
     }
@@ -172,6 +204,10 @@ impl<'a> Plan<'a> {
             let message = format!("no new license in the input can replace {}", name_and_id(old));
             return Err(Obstacle::new(ObstacleKind::NoSuccessor { id: old.id.clone() }, message));
         };
+        if step.original.is_exclusive() && leaves_gap(&step.original.license, old) {
+            // The renewal replaces it at its start.
+            return Ok(());
+        }
         step.replaced.push(old);
 
         // The user has confirmed a retyped copy, so it provides the hidden terms.
@@ -195,14 +231,19 @@ impl<'a> Plan<'a> {
 
         let mut obstacles = Vec::new();
         for step in &mut self.steps {
+            if step.original.is_exclusive() {
+                obstacles.extend(step.succeed(&self.unmatched, choices));
+            } else if let Some(new) = &step.new {
+                step.outlasted_by =
+                    step.copy.filter(|copy| !choices.instead_of.contains(&copy.id) && outlasts(copy, new));
+            }
+            if step.outlasted_by.is_some() {
+                step.skip("the installed license ends later");
+            }
+
             let Some(new) = &step.new else { continue };
             let original = &step.original;
-
-            if original.is_exclusive() {
-                step.replaced.extend(self.unmatched.iter().filter(|other| other.format == new.format));
-                let unnamed = step.replaced.iter().find(|old| !choices.instead_of.contains(&old.id));
-                obstacles.extend(unnamed.and_then(|old| check_successor(original, new, old).err()));
-            } else if !choices.add {
+            if !original.is_exclusive() && !choices.add {
                 let counting = self.unmatched.iter().filter(|other| other.state != LicenseState::Expired);
                 let is_retyped = |other: &License| {
                     original.resembles(other)
@@ -280,6 +321,9 @@ fn check_consistent(original: &Original, all: &[Original], earlier: &BTreeSet<us
     for (index, other) in all.iter().enumerate().filter(|(_, other)| other.terms.format == format) {
         let both = || format!("{} and {}", other.describe(), original.describe());
         if original.is_exclusive() {
+            if !original.is_concurrent_with(&other.license) {
+                continue;
+            }
             let message = format!("a cluster holds one {} license, but {} are two", product(format), both());
             return Err(Obstacle::new(ObstacleKind::TwoServers, message));
         }
@@ -298,13 +342,19 @@ fn check_consistent(original: &Original, all: &[Original], earlier: &BTreeSet<us
 fn check_successor(original: &Original, new: &License, old: &License) -> Result<(), Obstacle> {
     let difference = if old.owner != new.owner {
         "has another owner"
-    } else if end_ms(old) > end_ms(new) {
-        "ends later"
+    } else if old.expires.is_none() && new.expires.is_some() && !original.has_copy(old) {
+        "never expires"
     } else {
         return Ok(());
     };
     let message = format!("{} would replace {}, which {difference}", original.describe(), name_and_id(old));
     Err(Obstacle::new(ObstacleKind::OtherServer { id: old.id.clone() }, message))
+}
+
+/// Returns true if an installed license ends later than a new one, which is then probably outdated. A copy without an expiry
+/// may only lack it because its input has hidden it, and the date of a distrusted one proves nothing.
+fn outlasts(old: &License, new: &License) -> bool {
+    old.expires.is_some() && old.state != LicenseState::Untrusted && end_ms(old) > end_ms(new)
 }
 
 fn possible_double(original: &Original, other: &License) -> Obstacle {

@@ -21,6 +21,16 @@ type Fields = Map<String, Value>;
 
 const SPLUNK_TEXTS: &str = "type group_id stack_id label guid features sourcetypes";
 const SPLUNK_NUMBERS: &str = "quota max_violations window_period creation_time expiration_time";
+/// The terms that have no claim. Adding one would change the id of every copy, so that a revoked one could return.
+const SPLUNK_UNCOPIED: [&str; 7] = [
+    "add_ons",
+    "disabled_features",
+    "max_users",
+    "max_retention_size",
+    "max_stack_quota",
+    "allowedRoles",
+    "assignableRoles",
+];
 /// The groups and types of the licenses that come with Splunk.
 const SPLUNK_BUILT_IN: [&str; 5] = ["free", "lite_free", "forwarder", "trial", "download-trial"];
 
@@ -40,7 +50,7 @@ pub(super) struct Terms {
     pub(super) is_response: bool,
     /// The reason why the license is not copied.
     pub(super) skip: Option<&'static str>,
-    pub(super) notes: Vec<&'static str>,
+    pub(super) notes: Vec<String>,
 }
 
 impl Terms {
@@ -121,7 +131,12 @@ impl Terms {
         }
 
         if is_true(fields, "is_unlimited") {
-            self.notes.push("it is unlimited, but its copy has the quota that it states");
+            self.notes.push("it is unlimited, but its copy has the quota that it states".to_owned());
+        }
+        let uncopied: Vec<&str> =
+            SPLUNK_UNCOPIED.into_iter().filter(|name| fields.get(*name).is_some_and(is_term)).collect();
+        if !uncopied.is_empty() {
+            self.notes.push(format!("the copy lacks these terms: {}", uncopied.join(", ")));
         }
         Ok(())
     }
@@ -136,8 +151,9 @@ impl Terms {
         self.take(fields, "issue_date_in_millis start_date_in_millis expiry_date_in_millis");
         self.stated.insert("issuer".to_owned(), "quartermaster".into());
         if self.may_hide_enterprise() {
-            self.notes
-                .push("Elasticsearch 7 also reports enterprise as platinum, unless you add accept_enterprise=true");
+            self.notes.push(
+                "Elasticsearch 7 also reports enterprise as platinum, unless you add accept_enterprise=true".to_owned(),
+            );
         }
         self.require("uid issue_date_in_millis")
     }
@@ -321,6 +337,18 @@ fn derived_id(text: &str) -> String {
 
 fn text<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.get(name).and_then(Value::as_str).unwrap_or_default().trim()
+}
+
+/// Returns false for the values by which Splunk says that a term does not apply: nothing, zero, or the largest number.
+fn is_term(value: &Value) -> bool {
+    let is_limit = |number: f64| number > 0.0 && number != f64::from(u32::MAX) && number < i64::MAX as f64;
+    match value {
+        Value::Null | Value::Bool(_) => false,
+        Value::Number(number) => number.as_f64().is_some_and(is_limit),
+        Value::String(text) => text.parse().map_or(!text.is_empty(), is_limit),
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+    }
 }
 
 fn is_true(fields: &Fields, name: &str) -> bool {

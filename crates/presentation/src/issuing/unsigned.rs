@@ -50,7 +50,7 @@ impl UnsignedLicense {
 
 /// Returns a key that is only used for previews, and must never be trusted. Claims are checked by signing them and
 /// reading the result, and that should need none of the operator's keys.
-pub fn scratch_key(algorithm: Algorithm) -> Result<&'static SigningKey, KeyError> {
+pub(super) fn scratch_key(algorithm: Algorithm) -> Result<&'static SigningKey, KeyError> {
     static KEYS: [LazyLock<Result<SigningKey, KeyError>>; 2] = [
         LazyLock::new(|| SigningKey::generate(Algorithm::Ed25519)),
         LazyLock::new(|| SigningKey::generate(Algorithm::Rsa2048)),

@@ -40,10 +40,10 @@ fn offenders(state: &State) {
 fn licenses(state: &State) {
     for seat_type in [Format::Elastic, Format::Redis] {
         let of_product = |license: &&std::sync::Arc<License>| in_force::product_of(license) == Some(seat_type);
-        assert!(
-            state.licensing.licenses.values().filter(of_product).count() <= 1,
-            "two licenses of {seat_type:?} in force"
-        );
+        let all = state.licensing.licenses.values().filter(of_product);
+        let (waiting, begun): (Vec<_>, Vec<_>) =
+            all.partition(|license| state.licensing.deadlines.contains(&(license.starts, license.id)));
+        assert!(begun.len() <= 1 && waiting.len() <= 1, "two licenses of {seat_type:?} are in force or wait");
     }
     for license in state.licensing.licenses.values() {
         let series = (license.format, license.issue.clone());
@@ -51,7 +51,9 @@ fn licenses(state: &State) {
             !state.licensing.revoked.contains(&license.id) && !state.licensing.revoked_series.contains(&series),
             "revoked and here"
         );
-        for term in &license.terms {
+        // A renewal takes over even if the license in force has been given a higher number in the meantime.
+        let was_renewal = in_force::product_of(license).is_some() && license.starts > license.installed;
+        for term in license.terms.iter().filter(|_| !was_renewal) {
             let Term::Issue(issue) = term else { continue };
             let newest = state.licensing.issues.get(&(license.format, issue.series.clone())).copied();
             assert_eq!(newest, Some(issue.number), "a superseded issue is here");

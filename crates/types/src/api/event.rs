@@ -82,6 +82,9 @@ events! {
     LicenseRevoked { license: String, series: Option<Series> }
     /// The expiry of a license was accepted, or the license took over the acceptance of one that it replaces.
     ExpiryAccepted { license: String, acceptance: super::Acceptance }
+    /// When a license's expiry was accepted, what remains of these amounts was too small for the recent use. Each is a kind
+    /// and a name, such as `quota enterprise`.
+    ShortagesRecorded { license: String, short: Vec<String> }
     /// The acceptance of a license's expiry was withdrawn.
     AcceptanceWithdrawn { license: String }
     /// A stack's warnings were reset, up to and including the day `through`.

@@ -143,6 +143,9 @@ pub struct LicenseWarnings {
 pub struct RefusedLicense {
     /// The license's position in the request, starting at 0.
     pub index: usize,
+    /// The code of the error, such as `license_revoked`.
+    #[serde(default)]
+    pub code: String,
     /// The reason for the refusal.
     pub message: String,
 }

@@ -408,7 +408,9 @@ async fn an_expiry_is_accepted_beside_its_warning_or_with_its_renewal() {
     desk.act(&accept, &[]).await;
     assert!(warned().await.is_null());
     desk.get("/ui/renewals").await.is(200, "Expiry accepted by admin");
-    desk.get("/ui/licenses").await.is(200, "Accepted by admin");
+    let list = desk.get("/ui/licenses").await;
+    list.is(200, "Expiry accepted by admin");
+    list.is(200, "2026-12-1");
     desk.act(&format!("withdraw-acceptance?name={id}"), &[]).await;
     assert_eq!(warned().await, id);
 
@@ -420,8 +422,34 @@ async fn an_expiry_is_accepted_beside_its_warning_or_with_its_renewal() {
     let early = preview(json!({"quota": "50GB"})).await;
     early.is(200, "200 GB to 150 GB");
     assert!(!early.text.contains("license accept-expiry") && !early.form().contains_key("_accepts"));
+    let failed = desk.send(&early, &[("_accepts", "true"), ("_reason", &"x".repeat(5_000))]).await;
+    assert_eq!((failed.status, failed.form().get("_accepts").map(String::as_str)), (400, Some("true")));
     for _click in 0..2 {
-        desk.send(&early, &[("_accepts", "true")]).await.is(303, "");
+        desk.send(&failed, &[("_reason", "")]).await.is(303, "");
     }
     assert!(warned().await.is_null());
+}
+
+#[tokio::test]
+async fn a_drop_that_has_changed_since_its_preview_is_shown_again() {
+    for is_renewal in [false, true] {
+        let desk = Desk::new().await;
+        desk.install(json!({"label": "Soon", "quota": "50GB", "expires": "2026-12-10"})).await;
+        let warned = || async { desk.read("messages?category=license_expiring").await["items"][0]["license"].clone() };
+        let id = warned().await.as_str().unwrap().to_owned();
+
+        let action = if is_renewal { "renew-license" } else { "accept-expiry" };
+        let mut preview = desk.get(&format!("/ui/do/{action}?name={id}")).await;
+        if is_renewal {
+            preview = desk.send(&preview, &[("text", &super::signed(json!({"quota": "5GB"})))]).await;
+        }
+        desk.install(json!({"label": "Other", "quota": "1GB"})).await;
+
+        let again = desk.send(&preview, if is_renewal { &[("_accepts", "true")] } else { &[] }).await;
+        again.is(200, "This is a new preview");
+        again.is(200, if is_renewal { "156 GB to 106 GB" } else { "151 GB to 101 GB" });
+        assert_eq!(warned().await, id);
+        desk.send(&again, &[]).await.is(303, "");
+        assert!(warned().await.is_null());
+    }
 }

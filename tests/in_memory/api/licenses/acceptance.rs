@@ -2,6 +2,7 @@
 
 use quartermaster_core::domain::license::Format::{self, Immuta, Native, Nuix, Splunk};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::state::{RULES_16, RULES_17};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::{self, claims::ClaimsFile, keys::SigningKey};
 use serde_json::{Value, json};
@@ -191,15 +192,34 @@ async fn use_that_would_not_fit_warns_until_the_expiry_or_another_acceptance() {
 }
 
 #[tokio::test]
-async fn a_shortage_that_begins_on_the_day_of_the_acceptance_covers_no_more_than_that_day() {
-    for (later, warns) in [(3, false), (4, true)] {
-        let (site, licenses) = Site::renewed(Splunk, &[(2, EARLY)]).await;
-        site.accept(&licenses[0]).await;
-        site.estate.report("web-1", 3).await;
-        site.estate.run_until(DAY);
-        site.estate.report("web-1", later).await;
-        assert_eq!(site.warns_on([2]).await, [warns]);
+async fn an_acceptance_covers_only_a_shortage_that_existed_at_that_moment() {
+    for (rules, before, warns) in [(RULES_17, 1, true), (RULES_17, 3, false), (RULES_16, 1, false)] {
+        let site = Site::under(rules).await;
+        let old = site.install(Splunk, term(Splunk, 2, "2025-12-13", EXPIRES)).await;
+        site.install(Splunk, term(Splunk, 2, EARLY, LATER)).await;
+        site.estate.report("web-1", before).await;
+        site.accept(&old).await;
+        assert_eq!(site.warns_on([0]).await, [false]);
+
+        site.estate.report("web-1", 4).await;
+        assert_eq!(site.warns_on([0, 2]).await, [warns; 2], "{rules:?} {before}");
+        site.accept(&old).await;
+        assert_eq!(site.warns_on([2, 3]).await, [false; 2]);
     }
+}
+
+#[tokio::test]
+async fn a_long_list_of_lost_features_is_counted_in_texts_and_whole_in_data() {
+    let site = Site::new().await;
+    let features = Vec::from_iter((1..=11).map(|number| format!("f{number:02}")));
+    site.install(Splunk, with(term(Splunk, 2, "2025-12-13", EXPIRES), "features", features)).await;
+    site.install(Splunk, with(term(Splunk, 2, "2026-12-13", LATER), "features", json!(["other"]))).await;
+
+    let text = site.attention("license_expiring", "text").await.concat();
+    assert!(text.ends_with("f05 ends; and 6 more features"), "{text}");
+    assert_eq!(site.estate.get("renewals").await["licenses"][0]["losses"].as_array().unwrap().len(), 11);
+    let (_, csv) = site.send("admin", "GET /api/v1/renewals?format=csv", "").await;
+    assert!(csv.to_string().contains("f11") && csv.to_string().contains("Splunk Logs"), "{csv}");
 }
 
 #[tokio::test]

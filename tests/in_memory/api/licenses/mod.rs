@@ -5,19 +5,22 @@ mod expiry;
 mod life_cycle;
 mod names;
 mod overview;
+mod takeover;
 mod timeline;
 mod warnings;
 
 use hyper::HeaderMap;
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::signing;
 use quartermaster_core::signing::claims::ClaimsFile;
 use quartermaster_core::signing::keys::SigningKey;
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};
-use super::fixture::{PASSWORD, basic};
+use super::fixture::{Cluster, PASSWORD, basic};
 
 /// The day after the one on which the cluster starts.
 const TOMORROW: &str = "2026-11-23";
@@ -35,7 +38,11 @@ struct Installed {
 
 impl Site {
     async fn new() -> Site {
-        let estate = Estate::without_licenses();
+        Site::under(NEWEST_RULES).await
+    }
+
+    async fn under(rules: Rules) -> Site {
+        let estate = Estate::of(Cluster::under(rules));
         estate.cluster.begin();
         for format in [Format::Native, Format::Elastic] {
             let public_key = key(format).public().expect("a key").to_pem();

@@ -97,7 +97,7 @@ async fn warnings_are_bounded_and_reveal_no_pool_to_a_mere_installer() {
 
 #[tokio::test]
 async fn a_stack_that_takes_the_unlisted_slaves_is_named_then_and_after_its_expiry() {
-    let site = Site::new().await;
+    let site = Site::under(quartermaster_core::domain::state::RULES_16).await;
     site.install(Native, json!({"quota": "100GB"})).await;
     assert_eq!(site.install(Native, json!({"quota": "1GB", "stack": "metrics"})).await.warnings, [""; 0]);
     assert_eq!(

@@ -177,30 +177,71 @@ fn licenses_that_are_not_owned_or_not_current_are_skipped() {
         json!({"features": ["ResetWarnings"]}),
         json!({"expiration_time": START + 1, "label": "Last year"}),
     ];
-    let inputs: [&dyn Display; 7] = [
+    let inputs: [&dyn Display; 5] = [
         &splunk_list(&changes.map(|change| with(splunk(), change))),
         &elastic(json!({"type": "basic"})),
         &elastic(json!({"type": "trial"})),
-        &elastic(json!({"start_date_in_millis": (END - 9) * 1_000})),
-        &with(redis(), json!({"activation_date": "2089-01-01T00:00:00Z"})),
         &with(immuta(), json!({"deleted": true})),
         &with(nuix_with_token(), json!({"expiry": START * 1_000})),
     ];
     let before = written(&cluster);
 
     let output = import(&cluster, &inputs, "");
-    assert_eq!(actions(output.prints("skipped Splunk Last year").prints("has not begun")), ["skipped"; 11].join(" "));
+    assert_eq!(actions(output.prints("skipped Splunk Last year").does_not_print("warning:")), ["skipped"; 9].join(" "));
     assert_eq!(written(&cluster), before);
-    output.does_not_print("a gap");
+}
 
-    import(&cluster, &[&elastic(json!({}))], "").succeeds();
-    let renewal = |start: u64| {
-        elastic(
-            json!({"uid": "search-2", "start_date_in_millis": start * 1_000, "expiry_date_in_millis": LATER_END * 1_000}),
-        )
-    };
-    import(&cluster, &[&renewal(END)], "").succeeds().prints("a gap will follow").prints("do not accept that expiry");
-    import(&cluster, &[&renewal(END - 86_400)], "").succeeds().prints("has not begun").does_not_print("a gap");
+#[test]
+fn a_renewal_waits_beside_the_nightly_import_of_its_predecessor() {
+    let search =
+        json!({"uid": "search-2", "start_date_in_millis": END * 1_000, "expiry_date_in_millis": LATER_END * 1_000});
+    let cache = json!({"activation_date": "2090-01-01T00:00:00Z", "expiration_date": "2091-01-01T00:00:00Z"});
+    let larger = [elastic(json!({"max_resource_units": 17})), with(redis(), json!({"shards_limit": 41}))];
+    let pairs = [[elastic(json!({})), elastic(search)], [redis(), with(redis(), cache)]];
+
+    let cluster = Cluster::start(1);
+    for ([current, renewal], larger) in pairs.iter().zip(&larger) {
+        assert_eq!(actions(import(&cluster, &[current, renewal], "").does_not_print("warning")), "created created");
+        for (input, action) in [(current, "unchanged"), (larger, "replaced"), (renewal, "unchanged")] {
+            assert_eq!(actions(import(&cluster, &[input], "").does_not_print("warning")), action);
+        }
+    }
+    assert_eq!(cluster.get(0, "/v1/license")["shards_limit"], 41);
+
+    let foreign = with(pairs[1][1].clone(), json!({"owner": "Other"}));
+    import(&cluster, &[&foreign], "").exits(6).prints("another owner");
+}
+
+#[test]
+fn an_outdated_or_revoked_license_is_left_out_and_blocks_no_other() {
+    let cluster = Cluster::start(1);
+    let renewed = with(nuix_with_token(), json!({"expiry": LATER_END * 1_000, "configuredCount": 20}));
+    let first = import(&cluster, &[&renewed, &redis()], "").succeeds().json();
+    let [seats, shards] = [0, 1].map(|index| first["items"][index]["license"]["id"].as_str().unwrap());
+    cluster.run(&format!("license revoke {shards} --yes")).succeeds();
+
+    let output = import(&cluster, &[&nuix_with_token(), &redis(), &splunk_file()], "");
+    assert_eq!(actions(&output), "skipped skipped created");
+    output.prints("warning: skipped Nuix review").prints(&format!("--instead-of {}", &seats[..12]));
+    output.prints("\nskipped Redis Enterprise").prints("it has been revoked");
+    assert_eq!(cluster.get(0, "/api/v1/seats/review")["count"], 20);
+
+    assert_eq!(actions(&import(&cluster, &[&nuix_with_token()], &format!("--instead-of {seats}"))), "replaced");
+    assert_eq!(cluster.get(0, "/api/v1/seats/review")["count"], 12);
+}
+
+#[test]
+fn terms_that_a_copy_lacks_are_named_and_leave_it_unchanged() {
+    let cluster = Cluster::start(1);
+    let unlimited =
+        json!({"guid": GUID, "add_ons": null, "max_users": u32::MAX, "max_stack_quota": 1.8446744073709552e19});
+    import(&cluster, &[&splunk_list(&[with(splunk_as_in_file(), unlimited)])], "").succeeds().does_not_print("lacks");
+
+    let file = splunk_file().replace("<add_ons/>", r#"<add_ons><add_on name="itsi"/></add_ons>"#);
+    assert_eq!(
+        actions(import(&cluster, &[&file], "").prints("note: Splunk Web logs: the copy lacks these terms: add_ons")),
+        "unchanged"
+    );
 }
 
 #[test]
@@ -291,7 +332,7 @@ fn a_cluster_holds_one_license_of_redis_and_of_elasticsearch() {
         .prints("replacing Redis Enterprise for Acme")
         .does_not_print("warning");
     import(&cluster, &[&with(renewal, json!({"owner": "Other"}))], "--add").exits(6).prints("another owner");
-    import(&cluster, &[&redis()], "").exits(6).prints("ends later");
+    assert_eq!(actions(import(&cluster, &[&redis()], "").prints("ends later")), "skipped");
     assert_eq!(actions(&import(&cluster, &[&redis()], "--instead-of Acme")), "replaced");
 }
 

@@ -53,6 +53,10 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::ExpiryAccepted { license, acceptance } => {
             ApiEvent::ExpiryAccepted { license: hex::encode(license), acceptance: convert::acceptance(&acceptance) }
         }
+        Event::ShortagesRecorded { license, short } => {
+            let short = short.iter().map(|[kind, name]| format!("{kind} {name}").trim_end().to_owned()).collect();
+            ApiEvent::ShortagesRecorded { license: hex::encode(license), short }
+        }
         Event::AcceptanceWithdrawn { license } => ApiEvent::AcceptanceWithdrawn { license: hex::encode(license) },
         Event::WarningsReset { stack, through } => {
             ApiEvent::WarningsReset { stack: stack.into(), through: through.into() }

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::{
-    Choices, Input, Obstacle, ObstacleKind, Outcome, Plan, Skipped, name_and_id,
+    Choices, Input, Inquiry, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, name_and_id, short_id,
 };
 use quartermaster_types::api::{License, Timestamp};
 
@@ -45,16 +45,29 @@ pub(super) struct Import {
 }
 
 impl Import {
+    fn plan(&self, skipped: &mut Vec<Skipped>) -> Result<Plan<'_>> {
+        Ok(Plan::new(&self.inputs, &self.installed, Moment(self.now.millis()), skipped)?)
+    }
+
+    pub(super) fn inquiries(&self) -> Result<Vec<Inquiry>> {
+        let plan = self.plan(&mut Vec::new())?;
+        if plan.changes().count() > super::MAX_JUDGED {
+            return Err(super::too_many());
+        }
+        Ok(plan.inquiries()?)
+    }
+
     /// Plans the copies with the answers in `values`.
     ///
     /// The first plan uses no answers, so that answered questions stay in the form. An answer can raise another
     /// question, so planning is repeated until no further answer applies.
-    pub(super) fn propose(&self, values: &Values) -> Result<Proposal> {
+    pub(super) fn propose(&self, values: &Values, refusals: &Refusals) -> Result<Proposal> {
         let mut choices = Choices { instead_of: Vec::from_iter(self.replaced.clone()), ..Choices::default() };
         let mut questions: Vec<Question> = Vec::new();
         loop {
             let mut skipped = Vec::new();
-            let mut plan = Plan::new(&self.inputs, &self.installed, Moment(self.now.millis()), &mut skipped)?;
+            let mut plan = self.plan(&mut skipped)?;
+            plan.skip_refused(refusals);
             let applied = choices.clone();
             for obstacle in plan.decide(&applied, &self.installed)? {
                 let question = Question::new(obstacle, values)?;
@@ -110,8 +123,10 @@ impl Import {
             }
         }
 
-        for Skipped { file, name, reason, starts, .. } in skipped {
-            let advice = starts.map(|starts| format!("; upload it again from {starts}")).unwrap_or_default();
+        for Skipped { file, name, reason, outlasted_by, .. } in skipped {
+            let replace =
+                |id: String| format!("; if this input is up to date, use Replace on license {}", short_id(&id));
+            let advice = outlasted_by.map(replace).unwrap_or_default();
             proposal.rows.push(Row { detail: format!("{reason}{advice}"), ..Row::new(Outcome::Skipped, &name, &file) });
         }
         for input in self.inputs.iter().filter(|input| input.license_count() == 0) {

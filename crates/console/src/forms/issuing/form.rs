@@ -3,12 +3,14 @@
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::issuing::can_renew;
-use quartermaster_types::api::{License, LicenseWarningsQuery, PlannedLicense};
+use quartermaster_presentation::losses::drop_digest;
+use quartermaster_types::api::{ExpiringLicense, License, LicenseWarningsQuery, PlannedLicense};
 
 use super::confirmation::{Confirmation, confirm};
 use super::proposal::Proposal;
 use super::{Purpose, not_a_renewal, propose, upload};
 use crate::api::{Result, body};
+use crate::forms::acceptance::SHOWN;
 use crate::forms::action::Action;
 use crate::forms::draft::{KEY, PREVIEWED};
 use crate::forms::field::is_private_key;
@@ -24,8 +26,6 @@ pub(in crate::forms) struct LicenseForm<'a> {
     purpose: Purpose,
     /// The licenses that the node would sign for this input.
     proposal: Option<Proposal>,
-    /// True if the preview shows a drop at the expiry of the license that is being renewed.
-    shows_drop: bool,
 }
 
 /// The result of submitting a license form.
@@ -45,12 +45,15 @@ impl<'a> LicenseForm<'a> {
     pub(in crate::forms) fn new(visit: &'a Visit, action: &'static Action, values: &mut Values) -> Option<Self> {
         let Flow::License(purpose) = action.flow else { return None };
         upload::keep_newest(values);
-        Some(LicenseForm { visit, action, purpose, proposal: None, shows_drop: false })
+        Some(LicenseForm { visit, action, purpose, proposal: None })
     }
 
     /// Plans the input, and installs the proposal if it is the one that the user has seen.
     pub(in crate::forms) async fn submit(&mut self, values: &mut Values) -> Result<Submission> {
         self.propose(values).await?;
+        if Box::pin(self.has_other_drop(values)).await? {
+            return Ok(Submission::NeedsPreview);
+        }
         let Some(proposal) = &self.proposal else { return Ok(Submission::SignedFile) };
 
         match Box::pin(confirm(self.visit, proposal, values)).await? {
@@ -110,17 +113,14 @@ impl<'a> LicenseForm<'a> {
             values.set(PREVIEWED, proposal.fingerprint().unwrap_or_default());
         }
 
-        if self.purpose == Purpose::Renew && proposal.fingerprint().is_some() {
-            let planned = proposal.planned().await?;
-            sections.extend(self.drop_section(&planned).await?);
-        }
+        sections.extend(self.drop_section(values).await?);
         Ok(Some(sections))
     }
 
     /// Returns the preview of a signed file, given the response to its dry run.
     pub(in crate::forms) async fn preview_file(
         &mut self,
-        values: &Values,
+        values: &mut Values,
         response: &Response,
     ) -> Result<Vec<Section>> {
         let new: License = body(response)?;
@@ -130,11 +130,7 @@ impl<'a> LicenseForm<'a> {
         let license = preview::license_section(self.visit, &new).blocks(replaced);
         let mut sections = Vec::from_iter(preview::consequences(&acceptance::warnings(self.action, response)));
         sections.extend(installation::sections(self.visit, license, response).await);
-
-        if self.purpose == Purpose::Renew {
-            let planned = PlannedLicense::new(values.get(upload::TEXT), Vec::new());
-            sections.extend(self.drop_section(&LicenseWarningsQuery::new(vec![planned])).await?);
-        }
+        sections.extend(self.drop_section(values).await?);
         Ok(sections)
     }
 
@@ -150,10 +146,27 @@ impl<'a> LicenseForm<'a> {
     }
 
     /// Shows what the license that is being renewed would still lose. It comes last, just above its checkbox.
-    async fn drop_section(&mut self, planned: &LicenseWarningsQuery) -> Result<Option<Section>> {
-        let renewed = Box::pin(acceptance::remaining_drop(self.visit, planned)).await?;
-        self.shows_drop = renewed.is_some();
-        Ok(renewed.map(|license| acceptance::section(self.visit, &license)))
+    async fn drop_section(&self, values: &mut Values) -> Result<Option<Section>> {
+        let Some(license) = Box::pin(self.remaining_drop(values)).await? else { return Ok(None) };
+        acceptance::remember(values, std::slice::from_ref(&license));
+        Ok(Some(acceptance::section(self.visit, &license)))
+    }
+
+    /// Returns true if the user wants to accept a drop that has changed since the preview.
+    async fn has_other_drop(&self, values: &Values) -> Result<bool> {
+        let license = if acceptance::is_wanted(values) { self.remaining_drop(values).await? } else { None };
+        Ok(license.is_some_and(|license| drop_digest(&[license]) != values.get(SHOWN)))
+    }
+
+    /// Returns the license that is being renewed, if it would still lose something with the form's input.
+    async fn remaining_drop(&self, values: &Values) -> Result<Option<ExpiringLicense>> {
+        let planned = match &self.proposal {
+            _ if self.purpose != Purpose::Renew => return Ok(None),
+            Some(proposal) if proposal.fingerprint().is_none() => return Ok(None),
+            Some(proposal) => proposal.planned().await?,
+            None => LicenseWarningsQuery::new(vec![PlannedLicense::new(values.get(upload::TEXT), Vec::new())]),
+        };
+        acceptance::remaining_drop(self.visit, &planned).await
     }
 
     /// Returns the line below the title of a preview.
@@ -166,7 +179,8 @@ impl<'a> LicenseForm<'a> {
     /// Returns the inputs for the decisions that the preview asks for.
     pub(in crate::forms) fn inputs(&self, values: &Values) -> Vec<Input> {
         let mut inputs = self.proposal.as_ref().map(Proposal::inputs).unwrap_or_default();
-        if self.shows_drop {
+        // The choice also outlasts a failure, after which there may be no preview.
+        if !values.get(SHOWN).is_empty() {
             inputs.push(acceptance::input(values));
         }
         inputs

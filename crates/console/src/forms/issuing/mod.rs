@@ -12,20 +12,19 @@ mod proposal;
 pub(super) mod upload;
 
 pub(super) use form::{LicenseForm, Submission};
-use hyper::StatusCode;
+use hyper::{Method, StatusCode};
 use proposal::Proposal;
 use quartermaster_core::signing::SignError;
-use quartermaster_presentation::issuing::{FLEXNET_HINT, Obstacle, ObstacleKind, name_and_id};
+use quartermaster_presentation::issuing::{FLEXNET_HINT, MAX_JUDGED, Obstacle, ObstacleKind, Refusals, name_and_id};
 use quartermaster_types::api::License;
+use serde_json::json;
 
 use super::Values;
 use super::action::Action;
-use crate::api::{Problem, Result};
+use crate::api::{Call, Problem, Result, body};
 use crate::screens::licenses;
+use crate::url::Url;
 use crate::visit::Visit;
-
-/// Maximum number of licenses that one form installs, which is as many as the API judges together.
-const MAX_CHANGES: usize = 100;
 
 /// What a form does with licenses.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,10 +50,18 @@ async fn propose(visit: &Visit, action: &Action, purpose: Purpose, values: &mut 
         let renewed = (purpose == Purpose::Renew).then(|| visit.param("name").to_owned());
         let replaced = (purpose == Purpose::Replace).then(|| visit.param("name").to_owned());
         let answers = values.clone();
-        blocking(move || copies::Import { inputs, installed, now, renewed, replaced }.propose(&answers)).await?
+        let import = copies::Import { inputs, installed, now, renewed, replaced };
+        let (inquiries, import) = blocking(move || Ok((import.inquiries()?, import))).await?;
+
+        let mut refusals = Refusals::default();
+        for inquiry in inquiries {
+            let call = Call::new(Method::POST, Url::api("license-warnings"), json!(inquiry.query).to_string());
+            refusals.add(&inquiry, &body(&visit.api.write(&call).await?)?);
+        }
+        blocking(move || import.propose(&answers, &refusals)).await?
     };
 
-    if proposal.changes.len() > MAX_CHANGES {
+    if proposal.changes.len() > MAX_JUDGED {
         return Err(too_many());
     }
     Ok(Some(proposal))
@@ -67,7 +74,7 @@ fn not_a_renewal(old: &License) -> Problem {
 }
 
 fn too_many() -> Problem {
-    Problem::bad_input(format!("the console installs at most {MAX_CHANGES} licenses at a time"))
+    Problem::bad_input(format!("the console installs at most {MAX_JUDGED} licenses at a time"))
         .hint("for more, run `quartermaster license issue`")
 }
 

@@ -6,7 +6,7 @@ use quartermaster_types::api::{License, Timestamp};
 use quartermaster_types::quantity;
 
 use super::proposal::{Change, Proposal, Row};
-use super::{MAX_CHANGES, too_many};
+use super::{MAX_JUDGED, too_many};
 use crate::api::{Problem, Result};
 use crate::forms::Values;
 use crate::forms::action::Action;
@@ -30,7 +30,7 @@ impl Order {
         if order.amounts.is_empty() {
             return Err(Problem::bad_input("enter a quota, seats, or both"));
         }
-        if order.amounts.len() > MAX_CHANGES {
+        if order.amounts.len() > MAX_JUDGED {
             return Err(too_many());
         }
         check_distinct(&order.amounts)?;

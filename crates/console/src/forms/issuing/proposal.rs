@@ -1,17 +1,15 @@
 //! The licenses that a form would issue, and their preview.
 
-use std::collections::BTreeSet;
-
 use hyper::{Method, StatusCode};
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::issuing::{Outcome, UnsignedLicense, name_and_id, scratch_key};
+use quartermaster_presentation::issuing::{Outcome, UnsignedLicense, name_and_id, scratch_query};
 use quartermaster_presentation::license_grants::grants;
 use quartermaster_types::api::{License, LicenseState, LicenseWarnings, LicenseWarningsQuery};
 use serde_json::json;
 
+use super::blocking;
 use super::copies::Question;
-use super::{blocking, internal};
 use crate::api::{Call, Problem, Result, body};
 use crate::forms::action::{Action, fingerprint};
 use crate::forms::{acceptance, installation, preview};
@@ -73,17 +71,7 @@ impl Proposal {
     /// Signs the changes with keys that are good for nothing else, so that the API can judge them.
     pub(super) async fn planned(&self) -> Result<LicenseWarningsQuery> {
         let changes = self.changes.clone();
-        let query = blocking(move || {
-            let mut keys = BTreeSet::new();
-            let mut licenses = Vec::new();
-            for Change { unsigned, .. } in changes {
-                let key = scratch_key(unsigned.algorithm()).map_err(internal)?;
-                keys.insert(key.public().map_err(internal)?.to_pem());
-                licenses.push(unsigned.sign(key)?);
-            }
-            Ok(LicenseWarningsQuery { licenses, assumed_keys: Vec::from_iter(keys) })
-        });
-        query.await
+        blocking(move || Ok(scratch_query(changes.into_iter().map(|change| change.unsigned))?)).await
     }
 
     /// Lets the API judge the changes as if their keys were trusted, and returns its response and its warnings. Fails

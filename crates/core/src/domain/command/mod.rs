@@ -7,6 +7,8 @@ mod parameters;
 pub mod spec;
 
 pub use kind::{Class, CommandKind};
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, UserCommand};
@@ -23,6 +25,7 @@ use super::cluster::time::SetTime;
 use super::engine::origin::Origin;
 use super::gate::GateCommand;
 use super::job::JobCommand;
+use super::license::acceptance::Short;
 use super::license::in_force::{ReplaceLicense, StartGrant};
 use super::license::issuer_key::TrustedKey;
 use super::license::{License, LicenseId};
@@ -205,6 +208,8 @@ pub enum Command {
         licenses: Vec<LicenseId>,
         /// True to withdraw the acceptance instead.
         undo: bool,
+        /// The amounts of each license that are too small for the recent use (since rules version 17).
+        short: Option<BTreeMap<LicenseId, Short>>,
     },
     /// Sets or moves the usage of slaves, or removes such corrections.
     CorrectUsage(Box<CorrectUsage>),

@@ -100,9 +100,13 @@ impl Command {
             Command::ReplaceLicense(request) => installation(Kind::ReplaceLicense, &request.license),
             Command::RemoveLicense { .. } => dated(Kind::RemoveLicense, LICENSES),
             Command::RevokeLicense { .. } => dated(Kind::RevokeLicense, LICENSES),
-            Command::AcceptExpiry { undo, .. } => {
+            Command::AcceptExpiry { undo, short, .. } => {
                 let kind = if *undo { Kind::WithdrawAcceptance } else { Kind::AcceptExpiry };
-                dated(kind, LICENSES).since(RULES_15, "accepting an expiry")
+                dated(kind, LICENSES).since(RULES_15, "accepting an expiry").since_if(
+                    short.is_some(),
+                    RULES_17,
+                    "recording shortages",
+                )
             }
             Command::GrantBuiltin { .. } => dated(Kind::GrantBuiltin, Needs::SystemOr(Right::InstallLicenses)),
             Command::StartGrant(_) => dated(Kind::StartGrant, LICENSES),

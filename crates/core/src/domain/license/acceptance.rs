@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use super::allowance::Allowance;
 use super::grants::{Grants, granted, stated};
-use super::validity::end_of;
 use super::{License, LicenseId};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range};
@@ -36,7 +35,14 @@ pub struct Acceptance {
     /// The user who has accepted it.
     pub user: Name,
     pub at: Moment,
+    /// The allowances whose remainder was too small for the recent use, or `None` if that was not recorded. This is stored
+    /// by an event and a chunk of its own.
+    #[serde(skip)]
+    pub short: Option<Short>,
 }
+
+/// A set of allowances, each as its [`Allowance::labels`].
+pub type Short = BTreeSet<[Name; 2]>;
 
 /// The amount of an allowance after an expiry. `kind` and `name` are its [`Allowance::labels`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,12 +52,14 @@ pub struct Remainder {
     pub amount: u64,
 }
 
-/// Accepts the expiries of these licenses, or withdraws their acceptances.
+/// Accepts the expiries of these licenses, or withdraws their acceptances. `short` is what the accepting node has found for
+/// each license, because finding it here would visit all slaves.
 pub(in crate::domain) fn decide(
     state: &State,
     user: &Name,
     ids: &[LicenseId],
     undo: bool,
+    short: Option<&BTreeMap<LicenseId, Short>>,
 ) -> Result<Vec<Event>, Refusal> {
     if !state.rules.accepts_expiries() {
         return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_15 });
@@ -64,21 +72,34 @@ pub(in crate::domain) fn decide(
         let Some(license) = state.licensing.licenses.get(id) else {
             return Err(Refusal::NoSuchLicense { license: hex::encode(id).into() });
         };
-        events.push(if undo {
-            Event::AcceptanceWithdrawn { license: *id }
-        } else {
-            let remaining = remainders(state, &grants, license);
-            let acceptance = Acceptance { expires: license.expires, remaining, user: user.clone(), at: state.now };
-            Event::ExpiryAccepted { license: *id, acceptance: Arc::new(acceptance) }
-        });
+        if undo {
+            events.push(Event::AcceptanceWithdrawn { license: *id });
+            continue;
+        }
+
+        let remaining = remainders(state, &grants, license);
+        let short = short.filter(|_| state.rules.records_shortages()).and_then(|short| short.get(id)).cloned();
+        let acceptance = Acceptance { expires: license.expires, remaining, user: user.clone(), at: state.now, short };
+        events.extend(events_of(*id, acceptance));
     }
     Ok(events)
+}
+
+fn events_of(license: LicenseId, mut acceptance: Acceptance) -> impl Iterator<Item = Event> {
+    let recorded = acceptance.short.take().map(|short| Event::ShortagesRecorded { license, short });
+    std::iter::once(Event::ExpiryAccepted { license, acceptance: Arc::new(acceptance) }).chain(recorded)
+}
+
+pub(in crate::domain) fn shortages_recorded(state: &mut State, id: &LicenseId, short: Short) {
+    if let Some(acceptance) = state.licensing.acceptances.get_mut(id) {
+        Arc::make_mut(acceptance).short = Some(short);
+    }
 }
 
 fn remainders<'a>(state: &State, grants: &Grants<'a>, license: &'a License) -> Vec<Remainder> {
     let mut remainders = Vec::new();
     for allowance in granted(state, license).into_keys() {
-        let amount = grants.amount_at(allowance, end_of(license.expires));
+        let amount = grants.after(license, allowance);
         if amount > 0 || !matches!(allowance, Allowance::Feature(_)) {
             let [kind, name] = allowance.labels().map(Name::from);
             remainders.push(Remainder { kind, name, amount });
@@ -104,15 +125,15 @@ pub(in crate::domain) fn carry_over(state: &State, mut events: Vec<Event>) -> Ve
     accepted.retain(|(_, acceptance)| acceptance.expires == new.expires);
 
     let inherited = if !state.rules.limits_inherited_acceptances() {
-        accepted.first().map(|&(_, acceptance)| Arc::clone(acceptance))
+        accepted.first().map(|&(_, acceptance)| Acceptance::clone(acceptance))
     } else if grants_no_more(new, accepted.iter().map(|&(old, _)| old)) {
-        merged(accepted.iter().map(|&(_, acceptance)| acceptance.as_ref())).map(Arc::new)
+        merged(accepted.iter().map(|&(_, acceptance)| acceptance.as_ref()))
     } else {
         None
     };
 
     let license = new.id;
-    events.extend(inherited.map(|acceptance| Event::ExpiryAccepted { license, acceptance }));
+    events.extend(inherited.into_iter().flat_map(|acceptance| events_of(license, acceptance)));
     events
 }
 
@@ -126,10 +147,13 @@ fn grants_no_more<'a>(new: &'a License, others: impl Iterator<Item = &'a License
     stated(new).iter().all(|(allowance, amount)| sums.get(allowance).is_some_and(|sum| amount <= sum))
 }
 
-/// Combines acceptances into one that holds only where all of them do. It has the earliest time, and the largest remainder
-/// of each allowance.
+/// Combines acceptances into one that holds only where all of them do. It has the earliest time, the largest remainder
+/// of each allowance, and the shortages that all have recorded.
 fn merged<'a>(acceptances: impl Iterator<Item = &'a Acceptance> + Clone) -> Option<Acceptance> {
     let earliest = acceptances.clone().min_by_key(|acceptance| acceptance.at)?;
+
+    let recorded = acceptances.clone().filter_map(|acceptance| acceptance.short.clone());
+    let short = recorded.reduce(|one, other| &one & &other);
 
     let mut largest: BTreeMap<[&Name; 2], &Remainder> = BTreeMap::new();
     for remainder in acceptances.flat_map(|acceptance| &acceptance.remaining) {
@@ -138,7 +162,7 @@ fn merged<'a>(acceptances: impl Iterator<Item = &'a Acceptance> + Clone) -> Opti
             *entry = remainder;
         }
     }
-    Some(Acceptance { remaining: largest.into_values().cloned().collect(), ..earliest.clone() })
+    Some(Acceptance { remaining: largest.into_values().cloned().collect(), short, ..earliest.clone() })
 }
 
 /// Returns a license's acceptance if it holds. `grants` are those of the installed licenses.
@@ -150,7 +174,7 @@ pub fn of<'a>(state: &'a State, grants: &Grants<'a>, license: &'a License) -> Op
 
     // An amount that the license did not grant at the time, as in a group that was not active, has not been accepted.
     let is_kept = |allowance: Allowance<'a>| match accepted.get(&allowance.labels()) {
-        Some(amount) => grants.amount_at(allowance, end_of(license.expires)) >= *amount,
+        Some(amount) => grants.after(license, allowance) >= *amount,
         None => matches!(allowance, Allowance::Feature(_)),
     };
     (license.expired || granted(state, license).into_keys().all(is_kept)).then_some(acceptance.as_ref())

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::allowance::{Allowance, stated_levels};
+use super::in_force::effective_expiry;
 use super::stack::POOLABLE_GROUP;
-use super::validity::{Grant, sum_at};
+use super::validity::{Grant, end_of, sum_at};
 use super::{License, RESET_FEATURE, Term};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -36,8 +37,9 @@ impl<'a> Grants<'a> {
     ) -> Grants<'a> {
         let mut by_allowance: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for license in licenses {
+            let expires = effective_expiry(state, license);
             for (allowance, amount) in granted(state, license) {
-                by_allowance.entry(allowance).or_default().push(grant(license, amount));
+                by_allowance.entry(allowance).or_default().push(Grant { expires, ..grant(license, amount) });
             }
         }
         Grants { state, by_allowance }
@@ -53,6 +55,12 @@ impl<'a> Grants<'a> {
     #[must_use]
     pub fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
         total(self.state, allowance, self.of(allowance), at)
+    }
+
+    /// Returns the amount that is licensed right after a license has ended.
+    #[must_use]
+    pub fn after(&self, license: &License, allowance: Allowance<'a>) -> u64 {
+        self.amount_at(allowance, end_of(effective_expiry(self.state, license)))
     }
 }
 

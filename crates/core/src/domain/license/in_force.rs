@@ -4,11 +4,14 @@
 //! revocation) it is like any other license. The need for an acknowledgement is checked atomically with the
 //! installation, so the active license cannot change in between. Current use, such as the number of database shards, is
 //! summed by the node that accepts the request, because doing that here would require a scan of all slaves.
+//!
+//! Since rules version 17, one renewal can *wait* beside the license in force. Its start removes that license, so the two
+//! never count together.
 
 use serde::{Deserialize, Serialize};
 
 use super::term::LevelLimit;
-use super::{BuiltinGrant, Format, License, Term, replacement};
+use super::{BuiltinGrant, Format, License, LicenseStatus, Term, replacement};
 use crate::codec::sha256::sha256;
 use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::event::Event;
@@ -132,7 +135,44 @@ pub fn edition(state: &State) -> Option<(&License, Mode)> {
 /// Returns a product's active license, even if it has expired.
 #[must_use]
 pub fn in_force(state: &State, product: Format) -> Option<&License> {
-    state.licensing.licenses.values().find(|license| product_of(license) == Some(product)).map(AsRef::as_ref)
+    // Two have begun only between a renewal's start and the event that follows it.
+    let begun = of_product(state, product).filter(|license| !is_waiting(state, license));
+    begun.max_by_key(|license| (license.is_trusted(state), license.starts))
+}
+
+fn of_product(state: &State, product: Format) -> impl Iterator<Item = &License> {
+    state.licensing.licenses.values().map(AsRef::as_ref).filter(move |license| product_of(license) == Some(product))
+}
+
+/// Returns true for a renewal that has not taken over yet. A license that was valid when it was installed never waits, even
+/// if the cluster's time is set back.
+#[must_use]
+pub fn is_waiting(state: &State, license: &License) -> bool {
+    product_of(license).is_some() && license.starts > license.installed.max(state.now)
+}
+
+fn waiting(state: &State, product: Format) -> Option<&License> {
+    of_product(state, product).find(|license| is_waiting(state, license))
+}
+
+/// Returns the renewal that will take over from a license.
+#[must_use]
+pub fn renewal_of<'a>(state: &'a State, license: &License) -> Option<&'a License> {
+    waiting(state, product_of(license)?).filter(|renewal| renewal.id != license.id && renewal.is_trusted(state))
+}
+
+/// Returns a license's expiry, or the start of the renewal that takes over before that.
+#[must_use]
+pub fn effective_expiry(state: &State, license: &License) -> Moment {
+    renewal_of(state, license).map_or(license.expires, |renewal| renewal.starts.min(license.expires))
+}
+
+/// Returns the event that leaves one license in force at a renewal's start. A renewal whose key is distrusted gives way to
+/// a license that is still valid.
+pub(super) fn take_over(state: &State, renewal: &License) -> Option<Event> {
+    let old = of_product(state, product_of(renewal)?).find(|old| old.id != renewal.id)?;
+    let keeps_old = !renewal.is_trusted(state) && old.status(state, renewal.starts) == LicenseStatus::Valid;
+    Some(Event::LicenseRemoved { license: if keeps_old { renewal.id } else { old.id } })
 }
 
 /// Returns true if the trial is still available. It can be started once in a cluster.
@@ -165,7 +205,7 @@ pub(in crate::domain) fn check_time(state: &State, license: &License) -> Result<
     super::check_not_expired(state, license)
 }
 
-/// Installs a checked license in place of the one in force.
+/// Installs a checked license in place of the one in force, or of the waiting renewal if it has not begun either.
 pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<Event>, Refusal> {
     if replacement::is_signed_again(state, &license) {
         return replacement::decide(state, &license, &[license.id]);
@@ -174,9 +214,18 @@ pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<
         return Err(Refusal::LicenseExists { license: license.id });
     }
 
-    let before = product_of(&license).and_then(|product| in_force(state, product));
+    let product = product_of(&license);
+    let renewal = product.and_then(|product| waiting(state, product));
+    let replaced = if is_waiting(state, &license) {
+        [None, renewal]
+    } else {
+        // The free license never expires, but is no reason to give up a paid renewal.
+        let outlasts = |renewal: &&License| license.key.is_some() && license.expires >= renewal.expires;
+        [product.and_then(|product| in_force(state, product)), renewal.filter(outlasts)]
+    };
+
     let mut events: Vec<Event> =
-        before.map(|before| Event::LicenseRemoved { license: before.id }).into_iter().collect();
+        replaced.iter().flatten().map(|old| Event::LicenseRemoved { license: old.id }).collect();
     let leaving = events.len();
     events.extend(super::add(state, license, leaving)?);
     Ok(events)
@@ -271,7 +320,8 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
 /// falls back to its free license.
 pub(in crate::domain) fn fall_back(state: &State, removed: &License) -> Option<Event> {
     let basic = BuiltinGrant::ElasticBasic;
-    let falls_back = product_of(removed) == Some(Format::Elastic) && removed.id != basic.id();
+    let falls_back =
+        product_of(removed) == Some(Format::Elastic) && removed.id != basic.id() && !is_waiting(state, removed);
     falls_back.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
 }
 

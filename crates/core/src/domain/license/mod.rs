@@ -33,6 +33,8 @@ pub mod warning;
 
 use std::sync::Arc;
 
+use super::pool::Members;
+use super::usage::placement::pool_for_all;
 use in_force::StartGrant;
 use program::ProgramTerms;
 use serde::{Deserialize, Serialize};
@@ -292,7 +294,10 @@ impl License {
 pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Refusal> {
     let license = checked(state, license)?;
     if in_force::product_of(&license).is_some() {
-        in_force::check_time(state, &license)?;
+        if !state.rules.renews_in_advance() {
+            in_force::check_time(state, &license)?;
+        }
+        check_not_expired(state, &license)?;
         return in_force::install(state, license);
     }
 
@@ -383,13 +388,29 @@ pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec
     let without_pool = stacks.iter().filter(|stack| !state.pools.by_name.values().any(|pool| pool.stack == ***stack));
     for (uid, stack) in (state.pools.next..).zip(without_pool) {
         let Some(name) = pool::automatic_name(state, stack) else { continue };
-        events.push(pool::automatic(uid, name, stack, pool::is_fixed_stack(stack)));
+        let members = Members { all: !would_take_licensed_slaves(state, &license, stack), named: Set::new() };
+        events.push(pool::automatic(uid, name, stack, members));
     }
 
     if license.starts <= state.now {
         events.extend(consequences(state, &license));
     }
     Ok(events)
+}
+
+/// Returns true if a pool for all slaves in a new stack would attract those of a stack that is licensed for them. The first
+/// stack by name gets the slaves that no pool lists.
+fn would_take_licensed_slaves(state: &State, license: &License, stack: &Name) -> bool {
+    let is_active = |meter: &&Meter| meter.group == state.licensing.active_group;
+    let Some(current) = pool_for_all(state).map(|pool| &pool.stack).filter(|current| stack < *current) else {
+        return false;
+    };
+
+    let valid = state.licensing.licenses.values().filter(|old| old.status(state, state.now) == LicenseStatus::Valid);
+    let mut meters = valid.flat_map(|old| old.meters()).filter(is_active);
+    state.rules.spares_licensed_slaves()
+        && license.meters().filter(is_active).any(|meter| meter.stack == *stack)
+        && meters.any(|meter| meter.stack == *current && meter.quota_bytes > 0 && meter.sourcetypes.is_empty())
 }
 
 /// Returns the events that follow when a license becomes valid. Its group is activated if the active group has no valid
@@ -411,7 +432,10 @@ fn consequences(state: &State, license: &License) -> Vec<Event> {
 }
 
 pub(super) fn installed(state: &mut State, license: &License) {
-    revocation::installed(state, license);
+    // Until a renewal takes over, the license in force can still be replaced by its own revisions.
+    if !in_force::is_waiting(state, license) {
+        revocation::installed(state, license);
+    }
     for grant in BuiltinGrant::ALL {
         if license.format == Format::Builtin && license.id == grant.id() {
             state.licensing.grants_used.insert(grant);
@@ -488,7 +512,8 @@ fn pool_deletions(state: &State, license: &License) -> Vec<Event> {
     let mut events = Vec::new();
     let stacks: Set<&Name> = license.meters().map(|meter| &meter.stack).collect();
     for stack in stacks.into_iter().filter(|stack| !others().any(|other| other.stack == **stack)) {
-        let untouched = state.pools.by_name.values().filter(|pool| pool.stack == *stack && pool.is_untouched());
+        let untouched =
+            state.pools.by_name.values().filter(|pool| pool.stack == *stack && pool.is_untouched(state.rules));
         events.extend(untouched.map(|pool| Event::PoolDeleted { name: pool.name.clone() }));
     }
     events
@@ -522,12 +547,16 @@ pub(super) fn due(state: &State, due_by: Moment, now: Moment) -> Option<Vec<Even
     if license.status(state, now) == LicenseStatus::Valid {
         events.extend(consequences(state, license));
     }
+    events.extend(in_force::take_over(state, license));
     Some(events)
 }
 
 pub(super) fn started(state: &mut State, id: &LicenseId) {
     let license = state.licensing.licenses.get(id).expect("a started license was installed before").clone();
     state.licensing.deadlines.remove(&(license.starts, *id));
+    if in_force::product_of(&license).is_some() && license.is_trusted(state) {
+        revocation::installed(state, &license);
+    }
     refresh(state, &license);
     seat::cover::license_changed(state, &license);
 }

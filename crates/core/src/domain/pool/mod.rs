@@ -208,11 +208,12 @@ impl Pool {
         }
     }
 
-    /// Returns true if the pool cannot be edited, or still has the name and settings of an automatic pool: all slaves,
-    /// and a `MAX` quota.
-    pub(super) fn is_untouched(&self) -> bool {
+    /// Returns true if the pool cannot be edited, or still has the name and settings of an automatic pool: no listed
+    /// slaves, and a `MAX` quota.
+    pub(super) fn is_untouched(&self, rules: super::rules::Rules) -> bool {
         let automatic = *self.name == *format!("{AUTOMATIC_PREFIX}{}", self.stack);
-        self.fixed || (automatic && self.quota == Quota::Max && self.members.all && self.members.named.is_empty())
+        let has_first_members = self.members.named.is_empty() && (self.members.all || rules.spares_licensed_slaves());
+        self.fixed || (automatic && self.quota == Quota::Max && has_first_members)
     }
 }
 
@@ -236,8 +237,8 @@ pub(super) fn automatic_name(state: &State, stack: &str) -> Option<Name> {
 }
 
 /// Creates the pool that comes with a stack's first license.
-pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> Event {
-    let members = Members { all: true, named: Set::new() };
+pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, members: Members) -> Event {
+    let fixed = is_fixed_stack(stack);
     let description = name.clone();
     Event::PoolCreated { uid, name, stack: stack.clone(), quota: Quota::Max, members, description, fixed }
 }

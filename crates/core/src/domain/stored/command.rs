@@ -4,6 +4,8 @@
 //! maps in both directions between these variants and the `Command` that the rest of the code uses. The variants listed
 //! after `same:` have the same name and fields in both enums.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::domain::account::user::UserCommand;
@@ -23,6 +25,7 @@ use crate::domain::gate::GateCommand;
 use crate::domain::gate::agent::CheckIn;
 use crate::domain::gate::policy::PolicyChange;
 use crate::domain::job::JobCommand;
+use crate::domain::license::acceptance::Short;
 use crate::domain::license::in_force::{ReplaceLicense, StartGrant};
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::{BuiltinGrant, License, LicenseId};
@@ -85,6 +88,7 @@ pub(in crate::domain) enum StoredCommand {
     ReportLateUsageOfAgent { reports: Vec<BacklogReport> },
     UndoAdjustment(Box<AdjustUsage>),
     SettleUsage(SettleUsage),
+    AcceptShownExpiry { licenses: Vec<LicenseId>, undo: bool, short: BTreeMap<LicenseId, Short> },
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -150,10 +154,13 @@ conversions! {
         Source(inner),
         AdjustUsage(inner),
         ReportNotices(inner),
-        AcceptExpiry { licenses, undo },
         CorrectUsage(inner),
         UndoAdjustment(inner),
         SettleUsage(inner);
+
+    [StoredCommand::AcceptExpiry { licenses, undo }] <=> [Command::AcceptExpiry { licenses, undo, short: None }];
+    [StoredCommand::AcceptShownExpiry { licenses, undo, short }]
+        <=> [Command::AcceptExpiry { licenses, undo, short: Some(short) }];
 
     [StoredCommand::ReportLateUsage { reports }]
         <=> [Command::ReportLateUsage { reports, is_from_agent: false }];

@@ -9,21 +9,18 @@ use std::fmt;
 use quartermaster_types::quantity::exact;
 
 use super::changes::{self, Change, Value};
-use super::expiry::{LOCKOUT, Loss};
+use super::expiry::{LOCKOUT, Loss, MAX_NAMED_FEATURES};
 use super::licensed_use::{self, Grantors, LicensedUse, main_allowances, valid_licenses};
 use super::name::{display_name, name_and_id};
 use crate::domain::account::license::{self as accounts, locks_out};
 use crate::domain::license::allowance::Allowance;
-use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of};
+use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of, renewal_of};
 use crate::domain::license::validity::end_of;
 use crate::domain::license::{Format, License, LicenseStatus, RESET_FEATURE};
 use crate::domain::name::{Name, Set};
 use crate::domain::pool::{self, Pool};
 use crate::domain::state::State;
 use crate::domain::usage::placement::pool_for_all;
-
-/// Maximum number of features that a text names.
-const MAX_NAMED_FEATURES: usize = 5;
 
 /// An effect of a change that its author should know about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,7 +114,11 @@ fn lost_license<'a>(before: &'a State, change: &Change<'a>) -> Option<Consequenc
 }
 
 fn earlier_expiries<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
-    let replaced = changes::only_in(before, after).filter(|old| has_value(before, old) && !is_fallback(old));
+    let renewed = after.licensing.licenses.values().map(AsRef::as_ref).filter(|old| {
+        renewal_of(after, old).is_some_and(|renewal| !before.licensing.licenses.contains_key(&renewal.id))
+    });
+    let replaced =
+        changes::only_in(before, after).chain(renewed).filter(|old| has_value(before, old) && !is_fallback(old));
     let mut earlier = BTreeMap::new();
     for old in replaced {
         let successors = changes::only_in(after, before).filter(|new| share_allowance(old, new));
@@ -134,7 +135,7 @@ fn earlier_expiries<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<
 fn overlaps<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
     let all = after.licensing.licenses.values().map(|license| &**license);
     let (mut known, added): (Vec<&License>, Vec<&License>) = all
-        .filter(|license| has_value(after, license))
+        .filter(|license| has_value(after, license) && product_of(license).is_none())
         .partition(|license| before.licensing.licenses.get(&license.id).is_some_and(|old| old.is_trusted(before)));
 
     let mut overlaps = Vec::new();
@@ -269,7 +270,7 @@ impl fmt::Display for Consequence<'_> {
             Consequence::Lockout => write!(f, "an installed license has a hard expiry, so {LOCKOUT}"),
             Consequence::Removed(license) if product_of(license).is_some() => write!(
                 f,
-                "this change removes license {}, because a cluster has only one license for that product",
+                "this change removes license {}, because that product has only one license at a time",
                 name_and_id(license)
             ),
             Consequence::Removed(license) => write!(f, "this change removes license {}", name_and_id(license)),

@@ -13,13 +13,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
+use quartermaster_types::quantity::counted;
 
 use super::recent_use::{RecentUse, Shortage};
 use crate::domain::account::license::{self as accounts, locks_out};
 use crate::domain::license::License;
-use crate::domain::license::acceptance::{self, Acceptance};
+use crate::domain::license::acceptance::{self, Acceptance, Short};
 use crate::domain::license::allowance::Allowance;
 use crate::domain::license::grants::{Grants, granted, total};
+use crate::domain::license::in_force::{effective_expiry, renewal_of};
 use crate::domain::license::predecessor::MAX_OVERLAP_MS;
 use crate::domain::license::validity::end_of;
 use crate::domain::state::State;
@@ -29,8 +31,8 @@ use crate::domain::time::{Moment, NEVER};
 pub const EXPIRY_DAYS: u64 = 30;
 /// A loss stops warning this long after the expiry, if some of its allowance is licensed.
 const RECENT_MS: u64 = 30 * DAY_MS;
-/// Maximum number of features that are listed per license.
-const MAX_FEATURES: usize = 5;
+/// Maximum number of lost features that a text or a table names.
+pub const MAX_NAMED_FEATURES: usize = 5;
 
 /// Describes the effect of a hard expiry.
 pub(in crate::projection) const LOCKOUT: &str = "all accounts except administrators and those bound to a slave are locked out of every \
@@ -99,6 +101,12 @@ impl Loss<'_> {
     }
 }
 
+/// Returns the items to name, and a phrase that counts the others. Features must come last, as in [`Coverage::losses`].
+pub fn shortened<T>(losses: &[T], is_feature: impl Fn(&T) -> bool) -> (&[T], Option<String>) {
+    let more = losses.iter().filter(|loss| is_feature(loss)).count().saturating_sub(MAX_NAMED_FEATURES);
+    (&losses[..losses.len() - more], (more > 0).then(|| format!("and {}", counted(more as u64, "more feature"))))
+}
+
 /// The grants of the installed licenses over time.
 pub struct Coverage<'a> {
     state: &'a State,
@@ -135,8 +143,16 @@ impl<'a> Coverage<'a> {
             return Vec::new();
         }
 
-        let ends = end_of(license.expires);
-        let losses = granted(self.state, license).into_keys().filter_map(|allowance| {
+        let ends = end_of(effective_expiry(self.state, license));
+        // A renewal may limit resource units instead of nodes, for example, which takes no nodes away.
+        let renewal = renewal_of(self.state, license).filter(|renewal| renewal.starts <= ends);
+        let limited = renewal.map(|renewal| granted(self.state, renewal));
+        let is_lifted = |allowance: &Allowance<'a>| {
+            matches!(allowance, Allowance::Level(_)) && limited.as_ref().is_some_and(|all| !all.contains_key(allowance))
+        };
+
+        let allowances = granted(self.state, license).into_keys().filter(|allowance| !is_lifted(allowance));
+        let losses = allowances.filter_map(|allowance| {
             let before = self.grants.amount_at(allowance, ends.minus_ms(1));
             let after = self.grants.amount_at(allowance, ends);
             // A drop is no longer a loss once a later license has restored the earlier amount.
@@ -149,7 +165,7 @@ impl<'a> Coverage<'a> {
             losses.partition(|loss| matches!(loss.allowance, Allowance::Feature(_)));
         // If a stack has no quota left, listing its lost features adds nothing.
         if !losses.iter().any(|loss| matches!(loss.allowance, Allowance::Quota(_)) && loss.after == 0) {
-            losses.extend(features.into_iter().take(MAX_FEATURES));
+            losses.extend(features);
         }
         losses
     }
@@ -187,15 +203,22 @@ impl<'a> Coverage<'a> {
         self.losses(license).into_iter().find_map(|loss| self.recent_use.shortage(license, acceptance, loss))
     }
 
+    /// Returns the allowances of which too little would remain for the recent use when a license expires.
+    #[must_use]
+    pub fn short(&self, license: &'a License) -> Short {
+        let short = self.losses(license).into_iter().filter(|loss| self.recent_use.exceeds(*loss));
+        short.map(|loss| loss.allowance.labels().map(Into::into)).collect()
+    }
+
     /// Returns the amount that is licensed right after a license has expired.
     #[must_use]
     pub fn after(&self, license: &License, allowance: Allowance<'a>) -> u64 {
-        self.grants.amount_at(allowance, end_of(license.expires))
+        self.grants.after(license, allowance)
     }
 
     /// Returns the amount that was bought for the last time at which a license's renewal cannot have begun.
     fn before_overlap(&self, license: &License, allowance: Allowance<'a>) -> u64 {
-        let ends = end_of(license.expires);
+        let ends = end_of(effective_expiry(self.state, license));
         // A removed license that outlasted this one is missing from what remains, so it must not count here either.
         let earlier = self.predecessors.of(allowance).iter().filter(|grant| end_of(grant.expires) <= ends);
         let grants: Vec<_> = self.signed.of(allowance).iter().chain(earlier).copied().collect();

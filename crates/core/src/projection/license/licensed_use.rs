@@ -11,7 +11,7 @@ use quartermaster_types::quantity::{of_accounts, of_level, used_of};
 use crate::domain::account::license as accounts;
 use crate::domain::job::limits::audited;
 use crate::domain::license::allowance::{Allowance, stated_levels};
-use crate::domain::license::in_force::{feature_of, is_fallback, vendor_of};
+use crate::domain::license::in_force::{feature_of, is_fallback, is_waiting, vendor_of};
 use crate::domain::license::{License, LicenseStatus, Term, format_name};
 use crate::domain::state::State;
 use crate::domain::usage;
@@ -48,6 +48,7 @@ pub fn all(state: &State) -> impl Iterator<Item = LicensedUse<'_>> {
 
     // The order of licenses is that of their hashes, so it would change with every renewal.
     let mut licenses: Vec<&License> = state.licensing.licenses.values().map(AsRef::as_ref).collect();
+    licenses.retain(|license| !is_waiting(state, license));
     licenses.sort_by_key(|license| license.format);
     quotas.chain(levels(state, &licenses)).chain(account_use(state)).chain(seat_limits(state))
 }

@@ -1,8 +1,8 @@
 //! Finds acceptances whose reason no longer holds, because the use would not fit into what remains.
 //!
 //! For example, the end of an overlap from 200 GB to 100 GB is accepted in January, with a peak of 85 GB. By March, the site
-//! uses 130 GB a day. The expiry then warns again in the license's last 30 days. Whoever accepts it during those days has
-//! been shown the shortage, so that acceptance holds.
+//! uses 130 GB a day. The expiry then warns again in the license's last 30 days. An acceptance during those days holds
+//! if it has recorded that the amount was already short. One without such a record is taken at its word.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use quartermaster_types::quantity::{at_least, counted, of_accounts, of_level};
 
-use super::expiry::{EXPIRY_DAYS, Loss, notice_start};
+use super::expiry::{Loss, notice_start};
 use crate::domain::license::License;
 use crate::domain::license::acceptance::Acceptance;
 use crate::domain::license::allowance::Allowance;
@@ -71,23 +71,31 @@ impl<'a> RecentUse<'a> {
         loss: Loss<'a>,
     ) -> Option<Shortage<'a>> {
         let Loss { allowance, after, .. } = loss;
-        let today = self.state.calendar.today;
-        let accepted = self.state.calendar.estimated_day_of(acceptance.at);
-        if accepted >= today {
+        let did_fit =
+            acceptance.short.as_ref().is_some_and(|short| !short.contains(&allowance.labels().map(Name::from)));
+        if !did_fit && acceptance.at >= notice_start(license) {
             return None;
         }
 
-        let since = Day(accepted.0 + 1).max(today.back(RECENT_DAYS));
-        let used =
-            self.peak(allowance, since..=today).or_else(|| self.current(allowance)).filter(|used| *used > after)?;
+        // If the use did fit, then an excess on the acceptance's own day came afterwards.
+        let accepted = self.state.calendar.estimated_day_of(acceptance.at);
+        let since = if did_fit { accepted } else { Day(accepted.0 + 1) };
+        let used = self.used_since(allowance, since).filter(|used| *used > after)?;
+        Some(Shortage { acceptance, allowance, used })
+    }
 
-        // Without a history, nothing says what was shown, so the person is taken at their word. The use of the acceptance's
-        // own day may have come later on that day, so it covers no more than itself.
-        let earlier = self.peak(allowance, accepted.back(RECENT_DAYS)..=accepted.back(1));
-        let own_day = self.peak(allowance, accepted..=accepted);
-        let was_shown = acceptance.at >= notice_start(license)
-            && (earlier.is_none_or(|peak| peak > after) || own_day >= Some(used));
-        (!was_shown).then_some(Shortage { acceptance, allowance, used })
+    /// Returns true if the recent use would not fit after a loss.
+    pub(super) fn exceeds(&self, loss: Loss<'a>) -> bool {
+        self.used_since(loss.allowance, Day(0)) > Some(loss.after)
+    }
+
+    /// Returns the highest recent use from a day on, if that is known.
+    fn used_since(&self, allowance: Allowance<'a>, since: Day) -> Option<u64> {
+        let today = self.state.calendar.today;
+        if since > today {
+            return None;
+        }
+        self.peak(allowance, since.max(today.back(RECENT_DAYS))..=today).or_else(|| self.current(allowance))
     }
 
     /// Returns the highest use on these days, or `None` if the allowance has no history.
@@ -122,12 +130,10 @@ impl<'a> RecentUse<'a> {
         }
     }
 
-    /// Returns the daily volumes, back to the first day that an acceptance of an ending license can have shown.
     fn stacks(&self) -> &BTreeMap<Name, Vec<StackDay>> {
         self.stacks.get_or_init(|| {
             let today = self.state.calendar.today;
-            let from = today.back(RECENT_DAYS + EXPIRY_DAYS as u32 + 1);
-            demand::stacks(self.state, Period { from, to: today })
+            demand::stacks(self.state, Period { from: today.back(RECENT_DAYS), to: today })
         })
     }
 }

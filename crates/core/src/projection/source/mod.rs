@@ -139,11 +139,23 @@ pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
     meters.binary_search_by(|meter| meter.name.as_str().cmp(name)).ok().map(|at| &meters[at])
 }
 
-/// Returns the licenses in use whose expiry lowers a limit. A license that expired long ago is included only if it was
-/// the last to expire.
-///
-/// The end of an overlap with an early renewal only counts while it is ahead, and if recent usage would not fit afterwards.
+/// The lowering of a meter's limit by the expiry of a license.
+pub struct Lowering<'a> {
+    pub license: &'a SourceLicense,
+    /// The limits before and after the expiry. `u64::MAX` stands for "unlimited".
+    pub limits: [u64; 2],
+    /// True if it only ends the overlap with an early renewal, into which the recent usage fits.
+    pub is_renewed: bool,
+}
+
+/// Returns the licenses whose [lowering](lowerings) of a limit needs a warning.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
+    lowerings(source, now).filter(|lowering| !lowering.is_renewed).map(|lowering| lowering.license)
+}
+
+/// Returns the expiries of licenses in use that lower a limit. A license that expired long ago is included only if it was
+/// the last to expire. The end of an overlap with an early renewal only counts while it is ahead.
+pub fn lowerings(source: &Source, now: Moment) -> impl Iterator<Item = Lowering<'_>> {
     let in_use =
         source.description.licenses_by_meter().into_iter().filter(|(meter, _)| meter_named(source, meter).is_some());
     let timelines: BTreeMap<&str, Timeline> =
@@ -154,25 +166,27 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
     let last_of_all =
         if has_features(source) { timelines.values().map(|timeline| timeline.last_expiry).max() } else { None };
 
-    source.description.licenses.iter().filter(move |license| {
-        let Some(timeline) = timelines.get(license.meter.as_str()) else { return false };
+    source.description.licenses.iter().filter_map(move |license| {
+        let timeline = timelines.get(license.meter.as_str())?;
         let is_recent = license.expires.plus_ms(EXPIRY_DAYS * DAY_MS) > now;
         let is_last = license.expires == last_of_all.unwrap_or(timeline.last_expiry);
         if license.expires == NEVER || !(is_recent || is_last) {
-            return false;
+            return None;
         }
 
         // Nothing is lost if the limit is back at its old value a day after the expiry, or by now if that is later.
         let remaining = timeline.limit_at(license.expires.plus_ms(RENEWAL_MS).max(now));
-        if remaining >= timeline.limit_at(license.expires.minus_ms(1)) {
-            return false;
+        let before = timeline.limit_at(license.expires.minus_ms(1));
+        if remaining >= before {
+            return None;
         }
 
         // The limit drops. Check whether it only returns to what it was before an early renewal began.
         let before_overlap = license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts);
         let is_renewed = remaining >= timeline.limit_at(before_overlap)
             && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)));
-        !is_renewed
+        let limits = [before, remaining].map(|limit| u64::try_from(limit).unwrap_or(u64::MAX));
+        (!is_renewed || license.expires > now).then_some(Lowering { license, limits, is_renewed })
     })
 }
 

@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::license::{License, LicenseId};
+use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_core::projection::license::expiry::{Coverage, ends_in_lockout};
 use quartermaster_core::projection::license::name::name_and_id;
+use quartermaster_presentation::losses::drop_digest;
 
 use super::acceptance_notes::offer;
 use super::{Call, Result, bad_body, done, list, parse_ids};
@@ -22,15 +25,11 @@ const MAX_NEIGHBORS: usize = 4;
 pub(in crate::native) async fn accept(call: &mut Call) -> Result {
     call.no_body().await?;
     let ids = parse_ids(call.path_param(0).split(','))?;
-    let installed = &call.view().state.licensing.licenses;
-    if let Some(license) = ids.iter().filter_map(|id| installed.get(id)).find(|license| license.expires == NEVER) {
-        return Err(bad_body(format!("license {} never expires", name_and_id(license))));
-    }
+    let command = command(call, ids.clone())?;
 
-    let reply = call.submit(Command::AcceptExpiry { licenses: ids.clone(), undo: false }, b"").await?;
+    let reply = call.submit(command, b"").await?;
     let state = &reply.view.state;
-    let all = state.licensing.licenses.values().map(AsRef::as_ref);
-    let licenses: Vec<&License> = all.filter(|license: &&License| ids.contains(&license.id)).collect();
+    let licenses = installed(state, &ids);
 
     let mut warnings = Vec::new();
     if let Some(license) = licenses.iter().find(|license| ends_in_lockout(state, license)) {
@@ -50,10 +49,38 @@ pub(in crate::native) async fn accept(call: &mut Call) -> Result {
     Ok(warnings.iter().fold(list::whole(items), |response, text| response.with_warning(text)))
 }
 
+/// Checks that the expiries are what the caller has seen, and returns the command that accepts them.
+fn command(call: &Call, ids: Vec<LicenseId>) -> Result<Command> {
+    let state = &call.view().state;
+    let licenses = installed(state, &ids);
+    if let Some(license) = licenses.iter().find(|license| license.expires == NEVER) {
+        return Err(bad_body(format!("license {} never expires", name_and_id(license))));
+    }
+    if let Some((shown, license)) = call.head.param("shown").zip(licenses.first())
+        && shown != drop_digest(&with_recent_use(call.view(), &licenses))
+    {
+        return Err(Refusal::ChangedMeanwhile { what: Word::LICENSE, name: name_and_id(license).into() }.into());
+    }
+
+    let coverage = Coverage::new(state);
+    let short = || licenses.iter().map(|license| (license.id, coverage.short(license))).collect();
+    Ok(Command::AcceptExpiry { short: state.rules.records_shortages().then(short), licenses: ids, undo: false })
+}
+
+fn installed<'a>(state: &'a State, ids: &[LicenseId]) -> Vec<&'a License> {
+    state
+        .licensing
+        .licenses
+        .values()
+        .map(AsRef::as_ref)
+        .filter(|license: &&License| ids.contains(&license.id))
+        .collect()
+}
+
 pub(in crate::native) async fn withdraw(call: &mut Call) -> Result {
     call.no_body().await?;
     let licenses = parse_ids(call.path_param(0).split(','))?;
-    call.submit(Command::AcceptExpiry { licenses, undo: true }, b"").await.map(|_| done())
+    call.submit(Command::AcceptExpiry { licenses, undo: true, short: None }, b"").await.map(|_| done())
 }
 
 /// Names the licenses that share a drop with the accepted ones, and keep it warning.

@@ -94,7 +94,8 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
             Err(error @ ApiError::Unavailable(_)) => return Err(error),
             // A license that is refused does not keep the others from being installed.
             Err(error) => {
-                refused.push(schema::RefusedLicense { index, message: errors::message_of(&call.head, &error) });
+                let (code, message) = errors::code_and_message(&call.head, &error);
+                refused.push(schema::RefusedLicense { index, code: code.to_owned(), message });
             }
         }
     }
@@ -167,7 +168,7 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
         for (index, mut period) in found.into_iter().enumerate() {
             let from = comparisons[index].from;
             let continues = |text: &String| immediate.contains(text) || (index > 0 && texts[index - 1].contains(text));
-            period.retain(|(_, text)| !continues(text) && seen.insert((from, text.clone())));
+            period.retain(|(one, text)| !is_takeover(one) && !continues(text) && seen.insert((from, text.clone())));
 
             for (_, text) in &mut period {
                 let end = (index..texts.len()).find(|next| !texts[*next].contains(&*text));
@@ -183,6 +184,11 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
         }
     }
     periods
+}
+
+/// Returns true for a later consequence that only says that one license of a product follows another.
+fn is_takeover(consequence: &Consequence<'_>) -> bool {
+    matches!(consequence, Consequence::Removed(license) | Consequence::EarlierExpiry(license) if product_of(license).is_some())
 }
 
 /// Returns the warnings that fit the limits for a number of writes, and one that counts the rest.

@@ -6,7 +6,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::source::sharing::{Expiry, SharedUsage, Sharing, all_expiries};
 use quartermaster_core::projection::source::{
-    NEARLY_FULL, current, expiries, fell_from, is_due, is_silent, is_unlicensed, one_line,
+    Lowering, NEARLY_FULL, current, expiries, fell_from, is_due, is_silent, is_unlicensed, lowerings, one_line,
 };
 use quartermaster_presentation::health::{Advice, Fact, Finding, Kind, kinds, with_name};
 use quartermaster_types::duration::rough;
@@ -28,6 +28,8 @@ pub(in crate::native) fn findings(state: &State, has_leader: bool) -> Vec<Findin
         // A meter that a shared license covers is part of that license's item.
         let meters = sharing.meters(state, name, source).into_iter().filter(|(_, is_covered)| !is_covered);
         all.extend(meters.filter_map(|(meter, _)| of_meter(name, source, meter, state.now)));
+        let overlaps = lowerings(source, state.now).filter(|one| one.is_renewed && is_due(one.license, state.now));
+        all.extend(overlaps.map(|lowering| of_overlap(name, &lowering, state.now)));
         all.extend(of_verdict(name, source, state.now));
         all.extend(fallen(name, source, state.now));
         if has_leader {
@@ -65,6 +67,17 @@ fn of_license(Expiry { source, license, label, .. }: Expiry<'_>, now: Moment) ->
 
     let warning = fact(kinds::SOURCE_LICENSE_EXPIRING, source).ranked(earliest_first).due(expires);
     worded(warning, step, move || format!("license {label} expires in {} ({expires})", span(now, expires)))
+}
+
+fn of_overlap<'a>(name: &str, lowering: &Lowering<'a>, now: Moment) -> Finding<'a> {
+    let Lowering { license, limits, .. } = *lowering;
+    let step = "if the newer license is a further purchase, renew this one on that server";
+    worded(fact(kinds::SOURCE_OVERLAP_ENDS, name).ranked(u64::MAX - license.expires.0), step, move || {
+        let [before, after] = limits
+            .map(|limit| if limit == u64::MAX { "unlimited".to_owned() } else { amount_text(limit, &license.unit) });
+        let (label, meter, expires) = (&license.label, &license.meter, license.expires);
+        format!("license {label} expires in {} ({expires}): {meter} drops from {before} to {after}", span(now, expires))
+    })
 }
 
 /// Returns what the server says about itself. A missing license or a violation hides lesser problems.

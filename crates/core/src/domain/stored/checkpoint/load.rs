@@ -114,6 +114,10 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Ancestors(ancestors) => Arc::make_mut(&mut state.ancestors).extend(ancestors),
         Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
         Chunk::Acceptances(acceptances) => state.licensing.acceptances.extend(acceptances),
+        Chunk::Shortages(all) => {
+            all.into_iter()
+                .for_each(|(id, short)| crate::domain::license::acceptance::shortages_recorded(state, &id, short));
+        }
         Chunk::Predecessors(licenses) => Arc::make_mut(&mut state.licensing.predecessors).extend(licenses),
         Chunk::LateQuotas(day, quotas) => _ = state.usage.late_quotas.insert(day, quotas),
         Chunk::DeletedPools(pools) => state.pools.deleted_on.extend(pools),

@@ -33,7 +33,7 @@ use crate::domain::command::IntentId;
 use crate::domain::engine::replies::KeyReply;
 use crate::domain::job::Job;
 use crate::domain::job::limits::SeatLimits;
-use crate::domain::license::acceptance::Acceptance;
+use crate::domain::license::acceptance::{Acceptance, Short};
 use crate::domain::license::{Format, License, LicenseId};
 use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::pool::PoolUid;
@@ -165,6 +165,8 @@ enum Chunk {
     Predecessors(Vec<Arc<License>>),
     /// Replaces `Slaves` if any of them has [`EpochBytes`] (since rules version 17).
     SlavesWithBytes(Vec<(Arc<Slave>, EpochBytes)>),
+    /// The shortages that acceptances have recorded (since rules version 17). It follows `Acceptances`.
+    Shortages(Vec<(LicenseId, Short)>),
 }
 
 /// The `highest_bytes` of a slave's epochs, in their order.

@@ -166,8 +166,10 @@ fn license_chunks(licensing: &Licensing) -> [Chunks<'_>; 3] {
         chunked(revoked_series.iter().cloned(), Chunk::RevokedSeries),
         chunked(issues, Chunk::Issues),
     ]);
+    let shortages = acceptances.iter().filter_map(|(id, acceptance)| Some((*id, acceptance.short.clone()?)));
     let expiries = concat([
         chunked(acceptances.clone(), Chunk::Acceptances),
+        chunked(shortages, Chunk::Shortages),
         chunked(predecessors.iter().cloned(), Chunk::Predecessors),
     ]);
     [revocations, chunked(removed_today.iter().cloned(), Chunk::RemovedToday), expiries]

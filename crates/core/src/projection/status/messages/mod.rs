@@ -28,7 +28,7 @@ use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
-use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout, notice_start};
+use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout, notice_start, shortened};
 use crate::projection::license::licensed_use::{Excess, Grantors, exceeded};
 use crate::projection::license::name::name_and_id;
 use crate::projection::license::recent_use::Shortage;
@@ -365,7 +365,8 @@ impl<'a> Cause<'a> {
 
     fn expiry_text(&self, state: &State, license: &License, when: &str, losses: &[Loss<'_>]) -> String {
         let is_past = matches!(self, Cause::Expired(..));
-        let mut effects: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
+        let (named, more) = shortened(losses, |loss| matches!(loss.allowance, Allowance::Feature(_)));
+        let mut effects: Vec<String> = named.iter().map(|loss| loss.text(is_past)).chain(more).collect();
         if ends_in_lockout(state, license) {
             effects.insert(0, LOCKOUT.to_owned());
         }

@@ -113,7 +113,7 @@ fn license_rows(sheet: &mut Sheet, license: &ExpiringLicense) {
     let head = |source: &str| {
         vec![
             text("kind", "license"),
-            text("name", &license.label),
+            text("name", license.name()),
             text("license", &license.id),
             text("source", source),
             value("expires", license.expires),

@@ -19,7 +19,7 @@ use quartermaster_core::projection::accounting::verdict;
 use quartermaster_core::projection::license::expiry::{Coverage, Loss, ends_in_lockout, is_long_past};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::license::recent_use::RECENT_DAYS;
-use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
+use quartermaster_core::projection::source::{RENEWAL_MS, has_features, lowerings};
 use quartermaster_presentation::convert;
 use quartermaster_replica::View;
 
@@ -167,7 +167,7 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let lowering_ids: BTreeMap<&Name, BTreeSet<&Name>> = state
         .sources
         .iter()
-        .map(|(name, source)| (name, expiries(source, state.now).map(|license| &license.id).collect()))
+        .map(|(name, source)| (name, lowerings(source, state.now).map(|lowering| &lowering.license.id).collect()))
         .collect();
     let by_meter: BTreeMap<_, _> =
         state.sources.iter().map(|(name, source)| (name, source.description.licenses_by_meter())).collect();
