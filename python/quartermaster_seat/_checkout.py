@@ -39,23 +39,27 @@ class Checkout:
         self.key: dict[str, str] | None = None
         # The seat or queue entry that this checkout has created, as opposed to a shared one that it has found.
         self.created: Session | None = None
+        # True once the cluster has made it wait, in the queue or at a limit.
+        self.has_waited = False
+        # Logged when that begins.
+        self.warning = ""
+        self.backoff = TICK_SECONDS
 
     def time_left(self) -> float:
         return max(self.wait - self.age.elapsed(), 0)
 
     def run(self) -> Session:
         """Wait for a seat on which work may start. After any exception, the caller must call `abandon`."""
-        backoff = TICK_SECONDS
         # Python prints warnings by default, so a wrong address does not look like a long queue.
         report = log.warning
         while True:
             try:
-                session = self.advance()
+                session = self.step()
                 if session and session.is_overcommitted:
                     # The other license server would refuse the job. An unused seat keeps its place in the queue.
                     self.give_back(unused=True)
-                    raise SeatError("overcommitted", f"the license server of {self.seat_type} has no seat left")
-                if session:
+                    self.wait_at_limit(SeatError("overcommitted", f"the license server of {self.seat_type} has no seat left"))
+                elif session:
                     return session
             except Unserved as error:
                 # A token that has worked before is probably being replaced.
@@ -65,15 +69,37 @@ class Checkout:
                 report("waiting for the cluster: %s", error)
                 report = log.info
                 time.sleep(max(error.retry_after, TICK_SECONDS))
-            except SeatError as error:
-                if error.code not in LIMIT_CODES or not self.time_left():
-                    raise
-                log.info("waiting: %s", error)
-                backoff = min(backoff * 1.5, MAX_BACKOFF_SECONDS)
-                time.sleep(min(backoff * random.SystemRandom().uniform(0.75, 1), self.time_left()))
+
+    def step(self) -> Session | None:
+        """Take the next step, or pause at a limit. Return the seat once it has its full lease."""
+        try:
+            session = self.advance()
+        except Unserved:
+            raise
+        except SeatError as error:
+            self.wait_at_limit(error)
+            return None
+
+        if self.created and self.created.is_waiting:
+            self.begin_waiting()
+        return session
+
+    def wait_at_limit(self, error: SeatError) -> None:
+        """Pause before the next request, or raise the error if waiting cannot help."""
+        if error.code not in LIMIT_CODES or not self.time_left():
+            raise error
+
+        self.begin_waiting()
+        log.info("waiting: %s", error)
+        self.backoff = min(self.backoff * 1.5, MAX_BACKOFF_SECONDS)
+        time.sleep(min(self.backoff * random.SystemRandom().uniform(0.75, 1), self.time_left()))
+
+    def begin_waiting(self) -> None:
+        if self.warning and not self.has_waited:
+            log.warning("%s", self.warning)
+        self.has_waited = True
 
     def advance(self) -> Session | None:
-        """Take the next step. Return the seat once it has its full lease."""
         if not self.key and (shared := self.find_shared()):
             return shared
 

@@ -23,10 +23,14 @@ WORK_PER_WAIT = 9
 
 
 class Keeper:
-    def __init__(self, lease: Lease, term: Term, on_lost: Callable[[SeatLost], object] | None) -> None:
+    def __init__(self, lease: Lease, term: Term, on_lost: Callable[[SeatLost], object] | None, wait: float) -> None:
         self.lease = lease
         self.term = term
         self.on_lost = on_lost
+        # A program with a callback calls no `check`, so nothing would hold it back while it queues.
+        self.replacement_wait = 0 if on_lost else wait
+        # True while the program waits for a replacement. It is only cleared once `term` is that of the new seat.
+        self.is_queued = False
         self.pid = os.getpid()
 
         # Why the last attempt to renew the term has failed.
@@ -92,14 +96,19 @@ class Keeper:
             elif self.failed_attempt >= first_fair_attempt:
                 self.postpone_waiting(waited)
 
+    def wait_for_replacement(self) -> None:
+        """Hold the calling thread until it is known whether the program still has a seat, and while it queues for one."""
+        if self.replacement_wait and (self.is_queued or self.term.age.elapsed() >= self.term.length):
+            self.wait_for_renewal()
+
     def must_wait(self) -> bool:
-        if self.stopped.is_set() or not self.is_due():
+        if self.stopped.is_set() or not (self.is_queued or self.is_due()):
             return False
 
         # After a deadline, the program waits for a renewal or the loss. Its calls would otherwise delay the watcher too.
         term = self.term
         is_overdue = term.age.elapsed() >= term.length and not self.is_excused()
-        return is_overdue or time.monotonic() >= self.work_until
+        return self.is_queued or is_overdue or time.monotonic() >= self.work_until
 
     def postpone_waiting(self, waited: float) -> None:
         """Let the program work during an outage, but not for so long that its seat could expire after the outage."""
@@ -123,18 +132,20 @@ class Keeper:
         pause = 0.0
         while self.wait(max(self.term.due - self.term.age.elapsed(), pause, MIN_PAUSE_SECONDS)):
             # The program may have asked for the renewal that has just succeeded.
-            if not self.is_due():
+            if not self.is_queued and not self.is_due():
                 continue
 
             self.attempts += 1
             try:
-                self.term = self.lease.renew(self.term, self.stopped) or self.term
+                self.term = self.lease.renew(self.term, self.stopped, self.replacement_wait) or self.term
+                self.is_queued = self.lease.is_queued
                 self.failure = None
                 self.work_until = 0
                 pause = 0
             except SeatLost as error:
                 self.lose(error)
             except SeatError as error:
+                self.lease.explain(error)
                 if self.failure is None:
                     log.warning("cannot renew the seat, and will keep trying: %s", error)
                 self.failure = error
@@ -165,7 +176,7 @@ class Keeper:
                 term = self.term
                 previous_age = tried = 0
             age = term.age.elapsed()
-            if self.is_excused():
+            if self.is_queued or self.is_excused() or self.term is not term:
                 continue
 
             # Only a sleep that began within the term earns a new recovery, so sleeping often cannot extend the term.

@@ -48,27 +48,45 @@ class Lease:
         # There is no session while the program runs on a saved proof, or replaces an expired seat.
         self.session: Session | None = None
         self.replacement: Checkout | None = None
+        self.is_bound = False
 
-    def take(self, wait: float) -> Term:
+    @property
+    def is_queued(self) -> bool:
+        """True while the seat has expired, and its replacement has to wait for others."""
+        replacement = self.replacement
+        return replacement is not None and replacement.has_waited
+
+    def take(self, wait: float, is_nested: bool) -> Term:
         if term := self.read_saved():
             return term
 
         checkout = self.checkout(wait)
+        if is_nested:
+            checkout.warning = f"waiting for another seat of {self.seat_type}, so this thread may be waiting for itself"
         try:
             session = checkout.run()
             term = with_retries(lambda: self.prove(session), max(checkout.time_left(), MAX_RETRY_SECONDS))
-        except BaseException:
+        except BaseException as error:
             checkout.abandon()
+            self.explain(error)
             raise
 
         self.session = session
+        self.is_bound = session.is_bound
         return term
 
-    def renew(self, last: Term, stopped: Event) -> Term | None:
+    def explain(self, error: BaseException) -> None:
+        """Add to an error why the saved proof does not do. Offline, that is the actual cause."""
+        fault = self.program and self.program.saved_fault
+        if fault and isinstance(error, SeatError) and error.code in ("unavailable", "configuration"):
+            error.args = (error.code, f"the saved proof is not valid, because {fault}; {error}")
+
+    def renew(self, last: Term, stopped: Event, wait: float) -> Term | None:
         """Make one attempt to begin a new term. Raise `SeatLost` if further attempts are pointless."""
         # The seat may have been borrowed meanwhile, also by another process.
         if (term := self.read_saved()) and term.due > 0:
             self.session = None
+            self.leave_queue()
             return term
 
         if self.session:
@@ -81,20 +99,21 @@ class Lease:
 
         if self.session:
             return self.prove(self.session, last.seat)
-        return None if stopped.is_set() else self.replace(last)
+        return None if stopped.is_set() else self.replace(last, wait)
 
-    def replace(self, last: Term) -> Term | None:
-        """Take a free seat. The program is already working, so it does not queue."""
-        # The checkout outlives a failed attempt, whose request may have taken a seat.
-        checkout = self.replacement = self.replacement or self.checkout()
+    def replace(self, last: Term, wait: float) -> Term | None:
+        """Take the next step towards another seat, for which the program waits up to `wait`."""
+        # The checkout outlives a failed attempt, whose request may have taken a seat. The program of a bound type still holds
+        # the other server's license, so it could be waiting for itself.
+        checkout = self.replacement = self.replacement or self.checkout(0 if self.is_bound else wait)
         try:
-            session = checkout.advance()
+            session = checkout.step()
             if not session:
                 return None
             term = self.prove(session)
-        except Unserved:
-            raise
         except SeatError as error:
+            if isinstance(error, Unserved) and (checkout.time_left() or not checkout.has_waited):
+                raise
             checkout.abandon()
             if self.read_saved():
                 raise
@@ -138,6 +157,7 @@ class Lease:
         return datetime.now(timezone.utc) + timedelta(milliseconds=verified["valid_for_ms"])
 
     def give_back(self) -> None:
+        self.leave_queue()
         # Other processes may still use a shared seat. It expires after the last heartbeat of any of them.
         if self.is_shared:
             return
@@ -145,6 +165,11 @@ class Lease:
             replacement.abandon()
         if session := self.session:
             session.give_back()
+
+    def leave_queue(self) -> None:
+        if (replacement := self.replacement) and replacement.has_waited:
+            self.replacement = None
+            replacement.abandon()
 
     def checkout(self, wait: float = 0) -> Checkout:
         return Checkout(self.nodes, self.seat_type, self.client, self.is_shared, wait)

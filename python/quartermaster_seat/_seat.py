@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from datetime import date, datetime
 from functools import partial
 from pathlib import Path
+from threading import Thread, current_thread
 from types import TracebackType
 
 from ._errors import SeatLost
@@ -14,6 +15,9 @@ from ._keeper import Keeper
 from ._lease import Lease
 from ._nodes import Nodes
 from ._term import Program
+
+# The seats whose blocks are running.
+ENTERED: set[Seat] = set()
 
 
 def absolute(path: str | os.PathLike[str] | None) -> Path | None:
@@ -31,7 +35,8 @@ class Seat:
     Args:
         issuers: Your public keys in PEM format. The seat must then belong to a license that one of them has signed.
         released: The release date of this version of your program. It is required with `issuers`.
-        wait: The maximum time to wait in the queue, in seconds.
+        wait: The maximum time to wait in the queue, in seconds. Without `on_lost`, an expired seat is also replaced within
+            this time, and `check` blocks meanwhile. With `issuers`, so does the end of the block.
         on_lost: Called once, in another thread, if the seat is lost. It must tell your work to stop. `sys.exit` would only
             end that thread.
         client: A fixed client name. All processes of an account with this name share one seat, which is never returned,
@@ -78,7 +83,9 @@ class Seat:
         program = None if issuers is None or released is None else Program(issuers, released, seat_type)
 
         self._new_lease = partial(Lease, nodes, seat_type, client, program, absolute(saved))
+        self._seat_type = seat_type
         self._wait = wait
+        self._thread: Thread | None = None
         self._on_lost = on_lost
         self._keeper: Keeper | None = None
         self._is_entered = False
@@ -90,23 +97,33 @@ class Seat:
         self._is_entered = True
         lease = self._new_lease()
         try:
-            self._keeper = Keeper(lease, lease.take(self._wait), self._on_lost)
+            self._thread = current_thread()
+            is_nested = any((seat._thread, seat._seat_type) == (self._thread, self._seat_type) for seat in list(ENTERED))
+            self._keeper = Keeper(lease, lease.take(self._wait, is_nested), self._on_lost, self._wait)
             self._keeper.start()
         except BaseException:
             self._is_entered = False
             if self._keeper and self._keeper.lease is lease:
                 self._keeper.close()
             raise
+
+        ENTERED.add(self)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
         keeper = self._taken()
         self._is_entered = False
+        ENTERED.discard(self)
         # A forked child also leaves the block, while its parent still needs the seat.
         if keeper.pid != os.getpid():
             return
 
-        keeper.close()
+        try:
+            # A vendor's program must not keep results that it has computed without a seat.
+            if kind is None and keeper.lease.program:
+                keeper.wait_for_replacement()
+        finally:
+            keeper.close()
         if keeper.loss and kind is None:
             raise keeper.loss
 
@@ -129,7 +146,8 @@ class Seat:
         """Raise `SeatLost` if the seat is lost. Call this between the steps of your work, in every thread that computes.
 
         It returns at once, unless a renewal is due. It then waits for that renewal, which C code that holds the global
-        interpreter lock would prevent. During an outage, it only waits now and then. In a forked child, it does nothing.
+        interpreter lock would prevent. During an outage, it only waits now and then. It also waits while an expired
+        seat queues for its replacement. In a forked child, it does nothing.
         """
         keeper = self._taken()
         if keeper.pid != os.getpid():

@@ -58,6 +58,7 @@ class Session:
         self.holder = (str(fields["type"]), str(fields["client"]))
         self.is_waiting = bool(fields["state"] == "waiting")
         self.is_borrowed = bool(fields["state"] == "borrowed")
+        self.is_bound = bool(fields.get("bound"))
         self.is_overcommitted = bool(fields.get("overcommitted"))
         self.position = int(fields.get("position") or 0)
 

@@ -89,6 +89,8 @@ class Program:
         keys = [key.encode() if isinstance(key, str) else key for key in issuers]
         self.verify = partial(verify, issuers=keys, released=released, seat_type=seat_type)
         self.has_warned = False
+        # Why the last saved proof was rejected.
+        self.saved_fault: SeatError | None = None
         # This raises ValueError for an invalid key, before any seat is taken.
         self.verify(b"", client="", nonce=None)
 
@@ -112,6 +114,7 @@ class Program:
     def read_saved(self, path: Path, client: str) -> Term | None:
         """Return the term of a saved proof, if it is valid. Shortly before its end, the program turns to the cluster."""
         age = Stopwatch()
+        self.saved_fault = None
         try:
             with path.open("rb") as file:
                 verified = self.check(file.read(MAX_RESPONSE_BYTES), client, None)
@@ -121,6 +124,7 @@ class Program:
             report = log.info if is_normal or self.has_warned else log.warning
             report("cannot use the saved proof %s: %s", path, error)
             self.has_warned |= not is_normal
+            self.saved_fault = error if isinstance(error, SeatError) else None
             return None
 
         length = verified["valid_for_ms"] / 1000

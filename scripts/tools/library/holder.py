@@ -17,6 +17,8 @@ from pathlib import Path
 
 from quartermaster_seat import Seat, SeatError
 
+START_DIRECTORY = Path.cwd()
+
 
 def report(text: str) -> None:
     os.write(1, f"{text}\n".encode())
@@ -67,6 +69,11 @@ def obey(seat: Seat, mailbox: Path, checks: bool) -> None:
             compute(seat, int(threads), int(steps), float(seconds))
         if command == "borrow":
             report(f"borrowed for {round((seat.borrow(float(argument)).timestamp() - time.time()) / 3600)} hours")
+        if command == "nest":
+            # The paths in the environment are relative to the directory in which the program started.
+            os.chdir(START_DIRECTORY)
+            with Seat(argument, wait=3600):
+                report("nested")
         if command == "fork":
             if os.fork() == 0:
                 # The child has no thread that could renew the seat, so it must not wait for one.

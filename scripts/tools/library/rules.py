@@ -203,7 +203,9 @@ def test_8_the_end_of_a_saved_proof_stops_only_an_offline_program(customer: Cust
     customer.set_rules(borrow_seats=1)
     online = customer.program(client="laptop", saved="proof").tell("borrow 25").wait_for("borrowed")
     customer.program(client="laptop", saved="proof", addresses=[]).loses("configuration")
+    offline = customer.program(client="laptop", saved="proof", addresses=[])
     online.wait_for("continuing with seat").leave()
+    offline.wait_for("the saved proof is not valid, because the seat has ended").ends_with("configuration")
     expect("WARNING quartermaster_seat: cannot use" not in online.output(), "a missing or ended proof causes no warning")
     expect_equal(customer.session()["state"], "held", "the new seat")
 

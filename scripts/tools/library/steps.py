@@ -87,3 +87,51 @@ def test_check_raises_a_release(customer: Customer) -> None:
     customer.call("POST", f"sessions/{customer.session()['seat']}/release")
     # A heartbeat is then due, but the lease has not expired.
     job.tell("shift 400").ends_with("lost released")
+
+
+def test_check_blocks_while_an_expired_seat_queues(customer: Customer) -> None:
+    customer.license(count=2)
+    holders = [customer.job(checks=True, wait=HOUR), customer.program(checks=True, wait=HOUR)]
+    with suspended(*(holder.wait_for("entered") for holder in holders)):
+        customer.wait_for_states()
+        rivals = [customer.job().wait_for("entered") for _ in holders]
+
+    for holder in holders:
+        holder.wait_for("waiting in the queue").tell("compute 1 1 0")
+    # The proof of the old seat ends meanwhile.
+    time.sleep(LEASE_SECONDS)
+    expect(all("computed" not in holder.output() for holder in holders), "no step has ended without a seat")
+
+    for rival in rivals:
+        rival.leave()
+    for holder in holders:
+        holder.wait_for("computed").leave()
+
+
+def test_the_wait_for_a_replacement_ends_and_needs_a_program_that_checks(customer: Customer) -> None:
+    customer.license(count=3)
+    short, cancelled = customer.job(checks=True, wait=3), customer.job(checks=True, wait=HOUR)
+    notified = customer.job(wait=HOUR)
+    with suspended(*(holder.wait_for("entered") for holder in (short, cancelled, notified))):
+        customer.wait_for_states()
+        customer.set_rules(lease_ms=HOUR * 1000)
+        for _ in range(3):
+            customer.occupy()
+
+    notified.loses("no_seat_left")
+    short.ends_with("lost timed_out")
+    cancelled.wait_for("waiting in the queue")
+    customer.cluster.command("seat", "cancel", customer.name)
+    cancelled.ends_with("lost released")
+
+
+def test_a_seat_inside_another_warns_only_if_it_waits(customer: Customer) -> None:
+    customer.license(count=2, lease=None)
+    job = customer.job().wait_for("entered").tell(f"nest {customer.name}").wait_for("nested")
+    expect("WARNING" not in job.output(), "a free seat causes no warning")
+
+    customer.wait_for_states("held")
+    other = customer.occupy()
+    job.tell(f"nest {customer.name}").wait_for("may be waiting for itself")
+    customer.call("DELETE", other)
+    job.leave()

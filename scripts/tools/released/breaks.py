@@ -25,6 +25,7 @@ BREAKS = [
     Break(r"exit code of quartermaster pool create \w+ --quota 1 ", "a quota or a size below 1 MB without a unit"),
     Break(r"GET /api/v1/statement\S* as person: \.notes\[[01]]: ", "no longer names the open entries of other pools"),
     Break(r"GET /api/v1/attention as admin: provider_unavailable\(\): '<absent>'", "a provider that a node lacks"),
+    Break(r"commands: quartermaster seat run: .*\.--linger\.default:", "add `--linger 5s`"),
 ]
 
 

@@ -37,10 +37,6 @@ impl Estate {
         estate
     }
 
-    pub(super) fn without_licenses() -> Estate {
-        Estate::of(Cluster::new())
-    }
-
     pub(super) fn of(cluster: Cluster) -> Estate {
         Estate { cluster, sequence: Cell::new(0) }
     }

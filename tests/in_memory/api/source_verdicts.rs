@@ -75,8 +75,7 @@ async fn a_server_without_a_valid_license_is_never_ok() {
 
 #[tokio::test]
 async fn an_early_renewal_needs_attention_only_if_usage_will_not_fit() {
-    let note =
-        "source_overlap_ends source s: license old expires in 7d (2026-11-30T00:00:00Z): m drops from 250 u to 150 u";
+    let note = "source_overlap_ends source s: license old expires in 7d (2026-11-30T00:00:00.000Z): m drops from 250 u to 150 u";
     for (expires, used, item) in
         [("2026-11-20", 40, ""), ("2026-11-30", 40, note), ("2026-11-30", 200, "source_license_expiring")]
     {

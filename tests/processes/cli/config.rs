@@ -42,7 +42,7 @@ fn apply_watched(cluster: &Cluster, mut before: impl FnMut(usize) -> bool + Send
     let (block, blocked) = std::sync::mpsc::sync_channel(1);
     let mut writes = 0;
     let proxy = MockServer::start(move |request| {
-        if request.method != "GET" {
+        if request.method != "GET" && !request.target.contains("dry") {
             writes += 1;
             if !before(writes) {
                 block.send(()).expect("the test is waiting");

@@ -80,7 +80,7 @@ fn a_node_that_missed_a_change_of_the_ca_lowers_can_lose() {
 }
 
 #[test]
-fn an_expired_certificate_is_not_loaded_but_lowers_can_lose() {
+fn an_expired_certificate_does_not_replace_a_valid_one() {
     require!(Faketime);
 
     let cluster = Cluster::start(3);
@@ -90,7 +90,7 @@ fn an_expired_certificate_is_not_loaded_but_lowers_can_lose() {
     copy_to_identity(&cluster, 2, &cluster.path("expired"));
     cluster.nodes[2].signal(Signal::HUP);
     wait_for_text("the old one stays in use", || cluster.nodes[2].log_text());
-    wait_for_status(&cluster, &["3 of 3 up, can lose 0", "the certificates have expired"]);
+    wait_for_status(&cluster, &["3 of 3 up, can lose 1", "unusable certificate files: the certificates have expired"]);
 }
 
 #[test]

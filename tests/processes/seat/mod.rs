@@ -3,6 +3,7 @@
 mod borrowing;
 pub(crate) mod example_program;
 mod hangups;
+mod outages;
 mod passwords;
 mod proofs;
 mod seat_bindings;

@@ -22,7 +22,7 @@ pub(super) fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
 }
 
 /// Starts `seat ARGUMENTS`, with its standard error in the file `errors`. A non-empty `script` becomes the job.
-fn spawn_seat(cluster: &Cluster, arguments: &str, script: &str) -> Process {
+pub(super) fn spawn_seat(cluster: &Cluster, arguments: &str, script: &str) -> Process {
     // Under `nohup` or in the background of a script, the command would otherwise inherit ignored signals.
     let mut command = Command::new("env").arg("--default-signal").arg(BINARY).arg("seat").args(arguments);
     if !script.is_empty() {
@@ -77,6 +77,17 @@ fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
     spawn_seat(&cluster, "run sim --linger 10ms", "sleep 600 & echo $! >left; kill -9 $$").wait().exits(137);
     assert!(!is_alive(&wait_for_line(&cluster, "left")));
     sessions(&cluster, 0);
+}
+
+#[test]
+fn stopping_the_work_of_a_start_script_is_a_failure() {
+    let cluster = with_seats(1, 4, 60_000);
+    let busy = "(while :; do :; done) &";
+    let jobs = [("", busy, 125), ("", "sleep 600 &", 0), ("--linger 5s", busy, 0), ("", &format!("{busy} exit 3"), 3)]
+        .map(|(flags, script, code)| (spawn_seat(&cluster, &format!("run sim {flags}"), script), code));
+    for (mut job, code) in jobs {
+        job.wait().exits(code);
+    }
 }
 
 #[test]

@@ -55,6 +55,11 @@ impl Job {
             self.enforced_types().filter(|name| self.granted(name).is_none() || has_run_out(name)).collect();
         assert!(!lost.is_empty(), "a job was stopped although it has its seats");
 
+        if let Some(wait) = self.plan.wait.filter(|_| self.plan.on_loss.is_none() && !self.facts.was_excluded) {
+            let paused = self.process.as_ref().and_then(|process| process.paused_since);
+            let has_waited = paused.is_some_and(|since| now + MARGIN >= since + wait);
+            assert!(has_waited || self.facts.last_frozen.is_some(), "a job was stopped while its wait lasts");
+        }
         if let Some((frozen, wait)) = self.facts.last_frozen.zip(self.plan.wait)
             && !self.facts.was_excluded
             && lost.iter().all(|seat_type| *seat_type != BOUND && frozen > self.facts.renewed[*seat_type])
@@ -72,8 +77,10 @@ impl Job {
             assert!(now <= lost + heartbeat + MARGIN, "a job runs on although its user has lost access");
         }
 
-        // The manual allows an overlap with a grace period, and until the heartbeat after an operator's release.
-        if self.plan.grace == 0 && !self.facts.was_released {
+        // The manual allows an overlap with a grace period, until the heartbeat after an operator's release, and during the
+        // notice after a pause in which no node has answered.
+        let is_saving = self.process.as_ref().is_some_and(|process| process.is_saving);
+        if self.plan.grace == 0 && !self.facts.was_released && !is_saving {
             assert!(self.enforced_types().all(|name| self.granted(name).is_some()), "a job runs without its seat");
         }
     }

@@ -32,6 +32,11 @@ pub(crate) struct Process {
     exit: oneshot::Sender<Option<u8>>,
     progress: u64,
     pub(crate) terminated: Option<u64>,
+    pub(crate) paused_since: Option<u64>,
+    /// True if it was paused a second ago, and no node had answered.
+    was_unanswered: bool,
+    /// True if it has been resumed from such a pause for its notice.
+    pub(crate) is_saving: bool,
 }
 
 /// The facts that the invariants need. Times are in seconds.
@@ -49,6 +54,7 @@ pub(crate) struct Facts {
     pub(crate) early_rejections: usize,
     pub(crate) was_released: bool,
     pub(crate) was_killed: bool,
+    pub(crate) has_finished: bool,
     /// True if the rules have excluded its user from one of its types at some time.
     pub(crate) was_excluded: bool,
     /// True if it may hold a seat that it took with a token that has been revoked since.
@@ -136,7 +142,14 @@ impl Job {
     /// Starts the program if `seat run` has asked for that, and returns whether it has.
     pub(crate) fn start(&mut self) -> bool {
         let Some(exit) = self.supervisor.started.take() else { return false };
-        self.process = Some(Process { exit, progress: 0, terminated: None });
+        self.process = Some(Process {
+            exit,
+            progress: 0,
+            terminated: None,
+            paused_since: None,
+            was_unanswered: false,
+            is_saving: false,
+        });
         self.facts.was_refused = false;
         self.facts.lost_access = None;
         true
@@ -147,7 +160,12 @@ impl Job {
         let (Some(process), Some(host)) = (&mut self.process, &self.host) else { return false };
         let control = *self.supervisor.control.borrow();
 
-        if control.stop_by.is_some() || self.supervisor.cancel.is_cancelled() {
+        let was_unanswered = std::mem::replace(&mut process.was_unanswered, control.is_unanswered);
+        process.paused_since = control.is_paused.then(|| process.paused_since.unwrap_or(now));
+
+        let is_cancelled = self.supervisor.cancel.is_cancelled();
+        if control.stop_by.is_some() || is_cancelled {
+            process.is_saving |= if is_cancelled { control.is_unanswered } else { was_unanswered };
             let terminated = *process.terminated.get_or_insert(now);
             let is_due = control.stop_by.is_some_and(|stop_by| stop_by <= host.now.into_std());
             if !self.plan.ignores_sigterm || is_due || now >= terminated + NOTICE {
@@ -155,7 +173,7 @@ impl Job {
                 return false;
             }
         }
-        if control.is_paused {
+        if control.is_paused && !process.is_saving {
             return false;
         }
 
@@ -165,6 +183,7 @@ impl Job {
             self.facts.was_refused = true;
             self.exit(server, Some(if self.plan.hides_exit_code { 0 } else { NO_LICENSE }));
         } else if process.progress == self.plan.duration {
+            self.facts.has_finished = true;
             self.exit(server, Some(0));
         }
         self.process.is_some()

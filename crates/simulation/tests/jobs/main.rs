@@ -12,6 +12,7 @@ mod host;
 mod interruptions;
 mod invariants;
 mod job;
+mod outages;
 mod plan;
 mod policy;
 mod referee;

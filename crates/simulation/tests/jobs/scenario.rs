@@ -12,6 +12,8 @@ use crate::site::Site;
 pub(crate) struct Outcome {
     /// The time at which each job has first started, if it has.
     pub(crate) starts: Vec<Option<u64>>,
+    /// For each job, true if its program has done all of its work.
+    pub(crate) has_finished: Vec<bool>,
     state: Arc<State>,
 }
 
@@ -55,5 +57,10 @@ pub(crate) fn run(plan: Plan) -> Outcome {
         let suffix = format!(" node{index} starts its program");
         trace.iter().find_map(|line| line.strip_suffix(&suffix)?.parse().ok())
     };
-    Outcome { starts: (0..count).map(start_of).collect(), state: cluster.state() }
+    let has_finished = |index| trace.iter().any(|line| line.ends_with(&format!(" node{index} has done its work")));
+    Outcome {
+        has_finished: (0..count).map(has_finished).collect(),
+        starts: (0..count).map(start_of).collect(),
+        state: cluster.state(),
+    }
 }

@@ -5,11 +5,12 @@
 //!
 //! | seat | lease ends despite retries | it ends in a suspension, or a node reports expiry | an operator releases it |
 //! |---|---|---|---|
-//! | licensed, or `--on-loss stop` | stop | pause, and get a seat again | stop |
+//! | licensed, with `--wait` | pause, and get a seat again | pause, and get a seat again | stop |
+//! | licensed without it, or `--on-loss stop` | stop | pause, and get a seat again | stop |
 //! | bound | run on | run on, as outside use | stop |
 //! | `--on-loss continue` | run on | run on, and queue again unless it is bound | as in the previous column |
 //!
-//! A background task renews the seats. `enforce` implements the first row of the table, and `tolerate` the other two.
+//! A background task renews the seats. `enforce` implements the first two rows of the table, and `tolerate` the others.
 //!
 //! A job that stays suspended past its lease cannot tell an operator's release from an expiry.
 
@@ -17,11 +18,12 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use quartermaster_client::supervised::{End, Stopwatch, Term};
+use quartermaster_client::{LossReason, TIMEOUT};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::take::Wait;
+use super::take::{Wait, wait_for_answer};
 use super::{Control, Holder, MAX_NOTICE, OnLoss, Slot, any_change};
 
 /// Maximum interval between two checks of whether this process was suspended.
@@ -29,26 +31,36 @@ const MAX_TICK: Duration = Duration::from_secs(1);
 
 /// A seat that a job can no longer run on.
 enum Trouble {
-    /// The job had no chance to renew it, or a node has confirmed that it has expired.
+    /// The job had no chance to renew it or can wait for an answer, or a node has confirmed that it has expired.
     Recoverable(Term),
-    /// An operator has released it, or its time has run out although the job tried to renew it.
+    /// An operator has released it, or its time has run out and the job cannot wait.
     Final(Term),
 }
 
-/// Returns the time until the job must be told to stop. The job gets the last tenth of the lease to exit, up to
-/// [`MAX_NOTICE`] (30 s). With a lease of 60 s it gets 6 s, so if 20 s are left, it is told in 14 s.
+/// Returns the time that a job gets to exit: a tenth of the lease, up to [`MAX_NOTICE`] (30 s).
+fn notice(term: &Term) -> Duration {
+    MAX_NOTICE.min(term.length / 10)
+}
+
+/// Returns the time until the job must be paused or told to stop. If 20 s of a lease of 60 s are left, that is in 14 s.
 fn time_until_notice(term: &Term) -> Duration {
-    term.time_left().saturating_sub(MAX_NOTICE.min(term.length / 10))
+    term.time_left().saturating_sub(notice(term))
+}
+
+/// Returns true if neither a node nor a proof has said that the seat is over.
+pub(super) fn is_undecided(term: &Term) -> bool {
+    term.end.is_none() && matches!(term.loss_reason(), LossReason::NotRenewed)
 }
 
 /// Returns the trouble with a seat, or `None` if the job can keep running on it. `resumed` is the end of the last
 /// suspension.
-fn trouble(term: &Term, resumed: Option<Instant>) -> Option<Trouble> {
+fn trouble(term: &Term, resumed: Option<Instant>, can_wait: bool) -> Option<Trouble> {
     let was_suspended_since_renewal = resumed.is_some_and(|at| at >= term.age.started);
     match term.end {
         Some(End::Released) => Some(Trouble::Final(term.clone())),
         Some(End::Expired) => Some(Trouble::Recoverable(term.clone())),
         None if !time_until_notice(term).is_zero() => None,
+        None if can_wait && is_undecided(term) => Some(Trouble::Recoverable(term.clone())),
         // The time is up. A job that was suspended had no chance to renew, so it may try now. However, if the time is
         // up within half a lease of a renewal, the license itself is expiring, and renewing would not help.
         None if was_suspended_since_renewal && term.age.elapsed() > term.length / 2 => {
@@ -80,9 +92,17 @@ impl Holder {
 
             control.send_modify(|control| control.is_paused = true);
             self.say(&format!("the lease of seat {} has run out; the program is paused", term.seat.seat));
+
             // A machine that has just woken up may not have its network back. Even without `--wait`, the job therefore
             // waits for the cluster for as long as a seat lasts without a renewal.
-            let result = self.fill(slots, Wait::new(self.wait, term.max_age()), ended).await;
+            let wait = Wait::new(self.wait, term.max_age());
+            if self.can_wait() && self.is_left_unanswered(slots, control, wait, ended).await {
+                // The cluster may well have kept the seat, so the job gets the chance to save its work.
+                self.stop_within(control, notice(&term), &term.loss_reason().to_string());
+                return control.send_modify(|control| control.is_paused = false);
+            }
+
+            let result = self.fill(slots, wait, ended).await;
             match &result {
                 Ok(()) => self.say_holding(slots),
                 Err(_) if ended.is_cancelled() => {}
@@ -94,6 +114,25 @@ impl Holder {
                 return;
             }
         }
+    }
+
+    /// Returns true if the job is paused instead of stopped when no node answers.
+    const fn can_wait(&self) -> bool {
+        self.wait.is_some() && self.policy.on_loss.is_none()
+    }
+
+    /// Waits for a node to renew or end the seats. Returns true if the wait ends first.
+    async fn is_left_unanswered(
+        &self,
+        slots: &mut [&mut Slot],
+        control: &watch::Sender<Control>,
+        wait: Wait,
+        ended: &CancellationToken,
+    ) -> bool {
+        control.send_modify(|control| control.is_unanswered = true);
+        let result = timeout(wait.left().max(TIMEOUT), ended.run_until_cancelled(wait_for_answer(slots))).await;
+        control.send_modify(|control| control.is_unanswered = false);
+        result.is_err()
     }
 
     /// Checks the seats at every tick and whenever one changes, until the job can no longer run on one of them.
@@ -125,7 +164,7 @@ impl Holder {
                 self.warn_of_overuse(&term);
                 // If this process was suspended during this very check, `resumed` is out of date. The result is then
                 // ignored, and the next round decides.
-                if let Some(trouble) = trouble(&term, resumed)
+                if let Some(trouble) = trouble(&term, resumed, self.can_wait())
                     && since_last_check.elapsed() <= 3 * tick
                 {
                     return trouble;
@@ -194,7 +233,11 @@ impl Holder {
 
     /// Tells the job to stop. It may use its seats until it is dead, so they are not returned yet.
     fn stop(&self, control: &watch::Sender<Control>, term: &Term, cause: &str) {
-        let stop_by = (Instant::now() + term.time_left()).into_std();
+        self.stop_within(control, term.time_left(), cause);
+    }
+
+    fn stop_within(&self, control: &watch::Sender<Control>, time: Duration, cause: &str) {
+        let stop_by = (Instant::now() + time).into_std();
         control.send_modify(|control| control.stop_by = Some(control.stop_by.unwrap_or(stop_by).min(stop_by)));
         self.say(&format!("error: {cause}; stopping the program"));
     }

@@ -60,6 +60,9 @@ pub struct Control {
     pub stop_by: Option<std::time::Instant>,
     /// True while the job must not run, but may still get its seats back.
     pub is_paused: bool,
+    /// True while it is paused only because no node answers. A terminating signal then resumes it, so that it can save its
+    /// work.
+    pub is_unanswered: bool,
 }
 
 /// A failure, with the exit code that it has in `seat run`.

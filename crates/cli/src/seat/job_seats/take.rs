@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::hold::is_undecided;
 use super::waiting::{OtherSlots, Status};
 use super::{FAILED, Holder, NO_SEAT, OnLoss, RunError, Slot, any_change};
 use crate::seat::take::failure;
@@ -41,7 +42,7 @@ impl Wait {
         Wait { started: self.started - waited, ..self }
     }
 
-    fn left(self) -> Duration {
+    pub(super) fn left(self) -> Duration {
         self.for_seats.unwrap_or(self.for_cluster).saturating_sub(self.started.elapsed())
     }
 }
@@ -211,6 +212,15 @@ impl Holder {
             return Err(RunError::no_seat("the available seat lacks features that the program was started with"));
         }
         Ok(())
+    }
+}
+
+/// Waits until all seats have been renewed, or one of them is known to be over.
+pub(super) async fn wait_for_answer(slots: &mut [&mut Slot]) {
+    while slots.iter().all(|slot| slot.term().is_some_and(|term| is_undecided(&term)))
+        && slots.iter().any(|slot| slot.readiness() == Readiness::Unconfirmed)
+    {
+        any_change(slots).await;
     }
 }
 

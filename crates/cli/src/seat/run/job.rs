@@ -30,6 +30,10 @@ use crate::seat::signals::{FORWARDED, Signals, TERMINATING, not_ignored};
 const MAX_PAUSE_AFTER_SIGNAL: Duration = Duration::from_secs(3);
 /// The time after an exit in which the remaining processes may still be about to end, or to become daemons.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
+/// A program that succeeds within this time may be a script that only starts the real work.
+const MAX_START_SCRIPT_TIME: Duration = Duration::from_secs(60);
+/// The processes that outlive such a script count as work if they use this much of a core. Idle helpers use less.
+const MIN_WORK_PERCENT: u32 = 10;
 /// Limits of the interval between scans while the program runs undisturbed. These scans are needed because a signal to
 /// the whole group can kill a parent at any time. Its children then look like daemons, unless an earlier scan has
 /// recorded them as members.
@@ -79,6 +83,12 @@ pub(super) struct Job {
 
     exit: Option<ProgramExit>,
     has_announced_linger: bool,
+    /// The processor time of the members at the first scan after the program's exit.
+    cpu_at_exit: Option<Duration>,
+    /// True if the program has reported success, but its work had to be stopped.
+    has_stopped_work: bool,
+    /// True if a terminating signal has ended a pause in which no node answered. The job is never paused again.
+    is_saving: bool,
     /// A terminating signal that arrived after the program's exit, and so applies to `seat run` itself.
     late_signal: Option<i32>,
     last_cancellation: Option<Cancellation>,
@@ -139,6 +149,9 @@ impl Job {
             next_scan: Some(now + MIN_SAMPLING_INTERVAL),
             exit: None,
             has_announced_linger: false,
+            cpu_at_exit: None,
+            has_stopped_work: false,
+            is_saving: false,
             late_signal: None,
             last_cancellation: None,
             unhandled_signal: None,
@@ -231,6 +244,7 @@ impl Job {
         // short, the signal is reported instead of the program's success.
         let late_signal = if self.linger == Linger::Forever { self.late_signal } else { None };
         let by_signal = self.unhandled_signal.or(late_signal).map(Outcome::from_signal);
+        let failure = failure.or(self.has_stopped_work.then_some(Outcome::Exited(FAILED)));
         failure.or(by_signal).or(self.exit.map(|exit| exit.outcome)).unwrap_or(Outcome::Exited(FAILED))
     }
 
@@ -346,6 +360,7 @@ impl Job {
 
     /// Stops, kills, pauses or resumes the members.
     fn steer(&mut self, now: Instant, notice: Duration) {
+        self.is_saving |= self.control.is_unanswered && self.was_interrupted();
         let must_stop = self.must_stop();
         let has_lingered = self.linger_deadline().is_some_and(|at| at <= now);
         if self.stopping_since.is_none() {
@@ -355,7 +370,7 @@ impl Job {
             }
         }
 
-        let is_paused = self.control.is_paused;
+        let is_paused = self.is_paused();
         self.paused_since = is_paused.then(|| self.paused_since.unwrap_or(now));
         self.unhandled_signal = self.unhandled_signal.or_else(|| self.overdue_signal());
         let cannot_react = (is_paused && must_stop) || self.unhandled_signal.is_some();
@@ -368,15 +383,23 @@ impl Job {
         }
     }
 
-    /// Returns true if a seat is lost, a signal has arrived after the program's exit, or the wrapper has died.
+    const fn is_paused(&self) -> bool {
+        self.control.is_paused && !self.is_saving
+    }
+
+    /// Returns true if a seat is lost, a signal has ended a pause or followed the program's exit, or the wrapper has died.
     fn must_stop(&self) -> bool {
-        self.control.stop_by.is_some() || self.late_signal.is_some() || process::getppid() != Some(self.wrapper)
+        self.control.stop_by.is_some()
+            || self.is_saving
+            || self.late_signal.is_some()
+            || process::getppid() != Some(self.wrapper)
     }
 
     /// Returns the time at which the processes that have outlived the program are stopped.
     fn linger_deadline(&self) -> Option<Instant> {
         let limit = match self.linger {
             Linger::For(limit) => limit,
+            Linger::Default => SETTLING_TIME,
             // A terminating signal is meant to cancel the whole job, including its background processes.
             Linger::Forever if self.was_interrupted() => SETTLING_TIME,
             Linger::Forever => return None,
@@ -405,11 +428,22 @@ impl Job {
     /// Says what happens to the processes that have outlived the program.
     fn report_leftovers(&mut self, now: Instant, must_stop: bool, has_lingered: bool) {
         let Some(exit) = self.exit else { return };
-        let names = names(&self.members.running());
+        let running = self.members.running();
+        let names = names(&running);
+        let cpu: Duration = running.values().map(|process| process.cpu).sum();
+        let used = cpu.saturating_sub(*self.cpu_at_exit.get_or_insert(cpu));
+
         if must_stop || has_lingered {
             let is_cancelled = must_stop || self.was_interrupted();
+            let was_start_script =
+                exit.outcome == Outcome::Exited(0) && exit.at <= self.started_at + MAX_START_SCRIPT_TIME;
+            let is_busy = used >= SETTLING_TIME * MIN_WORK_PERCENT / 100;
+            self.has_stopped_work = self.linger == Linger::Default && !is_cancelled && was_start_script && is_busy;
+
+            let (level, what) =
+                if self.has_stopped_work { ("error", "busy processes") } else { ("warning", "processes") };
             let hint = if is_cancelled { "" } else { "; use --linger forever to hold the seat until they end" };
-            say(&format!("warning: stopping processes that outlived the program ({names}){hint}"));
+            say(&format!("{level}: stopping {what} that outlived the program ({names}){hint}"));
         } else if self.linger == Linger::Forever && !self.has_announced_linger && exit.at + SETTLING_TIME <= now {
             self.has_announced_linger = true;
             say(&format!("the program has exited; holding the seat until its other processes end ({names})"));
@@ -504,7 +538,7 @@ impl Job {
             }
             // A process that Ctrl-Z has suspended must be continued to handle the signal. That is not done for a paused
             // job, which must not run without its seat.
-            if process.is_stopped && !self.control.is_paused {
+            if process.is_stopped && !self.is_paused() {
                 processes::signal(pid, Signal::CONT);
             }
         }

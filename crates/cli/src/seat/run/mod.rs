@@ -69,7 +69,7 @@ Before the program starts, the signals TERM, INT, HUP, QUIT and ALRM cancel the 
 
 Exit codes: the program's own, or 128 plus the number of the signal that killed it. Otherwise:
    75  no seat became free in time, or a seat was lost
-  125  quartermaster failed for another reason
+  125  quartermaster failed for another reason, or stopped work that the program had only started
   126  the program could not be started
   127  the program was not found";
 
@@ -98,13 +98,13 @@ pub(crate) struct Run {
     /// How long to keep running after a lease could not be renewed; another job may get the same seat in the meantime
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "issuer")]
     grace: Option<Duration>,
-    /// What to do when a seat is lost [default: stop, but for a bound type only if an operator releases the seat]
+    /// What to do when a seat is lost [default: pause for --wait, or else stop; for a bound type, stop only if an operator releases the seat]
     #[arg(long, value_enum, conflicts_with = "issuer")]
     on_loss: Option<OnLoss>,
     /// How long child processes may keep running after the program exits, before they get SIGTERM; `forever` holds the
-    /// seat until the last one ends
-    #[arg(long, value_name = "TIME", value_parser = Linger::parse, default_value = "5s")]
-    linger: Linger,
+    /// seat until the last one ends [default: 5s, and exit with 125 if that stops the work of a start script]
+    #[arg(long, value_name = "TIME", value_parser = Linger::parse)]
+    linger: Option<Linger>,
     /// Exit codes with which the program says that it got no license; the job then returns to its place in the queue
     #[arg(long, value_name = "CODE", value_delimiter = ',', requires = "wait", value_parser = clap::value_parser!(u8).range(1..))]
     requeue_on: Vec<u8>,
@@ -121,6 +121,8 @@ pub(crate) struct Run {
 /// How long the other processes of a job may outlive its program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Linger {
+    /// A few seconds. Stopping the work that a script has only started is a failure.
+    Default,
     For(Duration),
     Forever,
 }
@@ -301,7 +303,7 @@ impl Run {
 
             let input = self.record_input_state();
             let spawn = || self.spawn(context, &seats.promised(), signals_to_ignore);
-            let job = match Job::start(spawn, signals, wrapper, self.linger) {
+            let job = match Job::start(spawn, signals, wrapper, self.linger.unwrap_or(Linger::Default)) {
                 Ok(job) => job,
                 Err(error) => {
                     seats.release().await;

@@ -15,6 +15,8 @@ use super::Outcome;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// The supervisor's `argv[0]`. Under this name, it survives `pkill -9 quartermaster` and can stop the job.
 pub(super) const SUPERVISOR_NAME: &str = "seat-supervisor";
+/// The unit of the times in `/proc`, which is the same on all of Linux's common architectures.
+const TICK_MS: u64 = 10;
 /// The columns that `ps` prints for [`Process::from_ps`]. They have the same names on macOS and Linux.
 const PS_COLUMNS: [&str; 7] = ["pid=", "ppid=", "pgid=", "sess=", "state=", "lstart=", "ucomm="];
 
@@ -30,6 +32,8 @@ pub(super) struct Process {
     pub(super) session: i32,
     /// The start time, in any format. It tells apart two processes that have had the same id.
     pub(super) started: String,
+    /// The processor time that it and its ended children have used. It is zero without `/proc`.
+    pub(super) cpu: Duration,
 }
 
 impl Process {
@@ -49,8 +53,11 @@ impl Process {
             parent: fields.next()?.parse().ok()?,
             group: fields.next()?.parse().ok()?,
             session: fields.next()?.parse().ok()?,
-            // The session is field 6, and the start time is field 22.
-            started: fields.nth(15)?.to_owned(),
+            // The session is field 6, the processor times are fields 14 to 17, and the start time is field 22.
+            cpu: Duration::from_millis(
+                fields.by_ref().skip(7).take(4).flat_map(str::parse::<u64>).sum::<u64>() * TICK_MS,
+            ),
+            started: fields.nth(4)?.to_owned(),
         })
     }
 
@@ -79,6 +86,7 @@ impl Process {
             group: group.parse().ok()?,
             session,
             started: started.join(" "),
+            cpu: Duration::ZERO,
         };
         Some((pid, process))
     }
@@ -244,13 +252,24 @@ mod tests {
     use super::*;
 
     fn stopped(name: &str, started: &str) -> Process {
-        Process { name: name.into(), is_stopped: true, parent: 7, group: 8, session: 9, started: started.into() }
+        Process {
+            name: name.into(),
+            is_stopped: true,
+            parent: 7,
+            group: 8,
+            session: 9,
+            started: started.into(),
+            cpu: Duration::ZERO,
+        }
     }
 
     #[test]
     fn stat_is_parsed_whatever_the_process_name_contains() {
-        let stat = b"41 (a) Z 1 \xff) T 7 8 9 0 -1 4194304 80 0 0 0 0 0 0 0 20 0 1 0 5150 2990080";
-        assert_eq!(Process::from_stat(stat), Some(stopped("a) Z 1 \u{fffd}", "5150")));
+        let stat = b"41 (a) Z 1 \xff) T 7 8 9 0 -1 4194304 80 0 0 0 1 2 3 4 20 0 1 0 5150 2990080";
+        assert_eq!(
+            Process::from_stat(stat),
+            Some(Process { cpu: Duration::from_millis(100), ..stopped("a) Z 1 \u{fffd}", "5150") })
+        );
         assert_eq!(Process::from_stat(b"41 (sleep) Z 7 8 9 0 -1"), None);
     }
 

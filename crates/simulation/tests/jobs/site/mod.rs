@@ -336,6 +336,8 @@ impl Site {
         } else if job.facts.was_refused {
             self.trace.push(format!("{} node{index} is refused by the server", self.now));
             job.check_refusal(self.now);
+        } else if job.facts.has_finished {
+            self.trace.push(format!("{} node{index} has done its work", self.now));
         }
     }
 

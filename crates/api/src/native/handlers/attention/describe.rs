@@ -44,14 +44,16 @@ fn summary(rest: Rest, state: &State, is_alone: bool, is_overview: bool) -> Atte
     } else if kind == kinds::MISSING_DATA {
         // The table of kinds cannot have this command, which contains the period.
         advice = Advice::new("see all of them", &missing_data::recent_statement(state));
-    } else if kind == kinds::TOKEN_EXPIRING {
+    } else if kind == kinds::TOKEN_EXPIRING || kind == kinds::TOKEN_EXPIRED {
         // An overview calls only the named tokens urgent. With the deadline, `status --check` has the same result for
         // a viewer as for an administrator.
         due_at = due_at.filter(|_| !is_overview);
 
         // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
         if is_alone {
-            text = format!("API tokens in use that expire soon: {count}");
+            let which =
+                if kind == kinds::TOKEN_EXPIRED { "that expired while in use" } else { "in use that expire soon" };
+            text = format!("API tokens {which}: {count}");
             summarizes = summarizes.filter(|_| !is_overview);
         }
     }

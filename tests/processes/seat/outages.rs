@@ -1,0 +1,116 @@
+//! Jobs with `--wait` whose lease runs out because no node answers.
+
+use std::fs;
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use quartermaster_testkit::{Process, Signal, wait_for_text};
+
+use super::seat_run::{sessions, spawn_seat, wait_for_line, with_seats};
+use crate::harness::Cluster;
+
+const LEASE_MS: u64 = 10_000;
+/// Works until the file `finish` exists, and saves a checkpoint at SIGTERM.
+const SOLVER: &str = "trap 'echo saved >checkpoint; exit 9' TERM; echo $$ >job; \
+                      until [ -e finish ]; do sleep 0.1; done; echo $QUARTERMASTER_SEAT >result";
+
+/// Forwards connections to a node, unless it is cut.
+struct Tunnel {
+    address: SocketAddr,
+    /// The open connections, or `None` while it is cut.
+    streams: Arc<Mutex<Option<Vec<TcpStream>>>>,
+}
+
+impl Tunnel {
+    fn to(node: SocketAddr) -> Tunnel {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let tunnel = Tunnel { address: listener.local_addr().expect("an address"), streams: Arc::default() };
+        tunnel.repair();
+
+        let shared = Arc::clone(&tunnel.streams);
+        std::thread::spawn(move || {
+            let copy = |stream: &TcpStream| stream.try_clone().expect("a socket");
+            for client in listener.incoming().flatten() {
+                let mut streams = shared.lock();
+                let (Some(streams), Ok(server)) = (streams.as_mut(), TcpStream::connect(node)) else { continue };
+                for (mut from, mut to) in [(copy(&client), copy(&server)), (copy(&server), copy(&client))] {
+                    std::thread::spawn(move || (std::io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both)));
+                }
+                streams.push(client);
+            }
+        });
+        tunnel
+    }
+
+    fn cut(&self) {
+        self.streams.lock().take().into_iter().flatten().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+    }
+
+    fn repair(&self) {
+        *self.streams.lock() = Some(Vec::new());
+    }
+}
+
+fn start_solver(cluster: &Cluster, flags: &str) -> Process {
+    let job = spawn_seat(cluster, &format!("run sim {flags}"), SOLVER);
+    wait_for_line(cluster, "job");
+    job
+}
+
+fn status(cluster: &Cluster) -> String {
+    fs::read_to_string(format!("/proc/{}/status", wait_for_line(cluster, "job"))).expect("the program is alive")
+}
+
+#[test]
+fn a_job_keeps_its_result_through_an_outage_of_two_leases() {
+    let mut cluster = with_seats(1, 1, LEASE_MS);
+    let mut job = start_solver(&cluster, "--wait 1h");
+
+    cluster.kill_all();
+    wait_for_text("(stopped)", || status(&cluster));
+    fs::write(cluster.path("finish"), "").unwrap();
+    std::thread::sleep(std::time::Duration::from_millis(LEASE_MS + 2_000));
+    assert!(!cluster.path("result").exists());
+
+    cluster.start_all();
+    job.wait().succeeds();
+    assert_eq!(wait_for_line(&cluster, "result"), "1");
+}
+
+#[test]
+fn a_job_that_is_cut_off_stands_still_beside_the_next_holder() {
+    let cluster = with_seats(1, 1, LEASE_MS);
+    let tunnel = Tunnel::to(cluster.nodes[0].api);
+    let mut job = start_solver(&cluster, &format!("--wait 1h --addr http://{}", tunnel.address));
+
+    tunnel.cut();
+    let mut rival = spawn_seat(&cluster, "run sim --wait 1h", "echo >rival; until [ -e finish ]; do sleep 0.1; done");
+    wait_for_line(&cluster, "rival");
+    assert!(status(&cluster).contains("(stopped)"));
+
+    tunnel.repair();
+    assert_eq!(sessions(&cluster, 2)[1]["state"], "waiting");
+    assert!(status(&cluster).contains("(stopped)"));
+
+    fs::write(cluster.path("finish"), "").unwrap();
+    rival.wait().succeeds();
+    job.wait().succeeds();
+    assert!(cluster.path("result").exists() && !cluster.path("checkpoint").exists());
+}
+
+#[test]
+fn a_paused_job_can_save_its_work_if_no_node_has_answered() {
+    for (flags, is_cancelled, code) in [("--wait 1h", true, 9), ("--wait 1s", false, 75)] {
+        let mut cluster = with_seats(1, 1, LEASE_MS);
+        let mut job = start_solver(&cluster, flags);
+
+        cluster.kill_all();
+        wait_for_text("(stopped)", || status(&cluster));
+        if is_cancelled {
+            job.signal(Signal::TERM);
+        }
+        job.wait().exits(code);
+        assert!(cluster.path("checkpoint").exists(), "{flags}");
+    }
+}
