@@ -96,7 +96,6 @@ pub(crate) enum Object {
     Stack,
     SeatType,
     User,
-    UserGroup,
 }
 
 /// Warns if a name was given but no such object exists. A caller who may not look the object up gets no warning.
@@ -107,18 +106,9 @@ pub(crate) async fn unknown(client: &Client, object: Object, name: Option<&str>)
         Object::Stack => ("stack", Request::stack(name)),
         Object::SeatType => ("seat type", Request::seat_type(name)),
         Object::User => ("user", Request::user(name)),
-        Object::UserGroup => ("user group", Request::user_group(name)),
     };
     if matches!(client.send(request).await, Err(ClientError::Refused { status: 404, .. })) {
         warn(&format!("{noun} `{name}` does not exist"));
-    }
-}
-
-/// Warns about each `user:NAME` or `group:NAME` that does not exist.
-pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<String>) {
-    for principal in principals {
-        unknown(client, Object::User, principal.strip_prefix("user:")).await;
-        unknown(client, Object::UserGroup, principal.strip_prefix("group:")).await;
     }
 }
 

@@ -118,7 +118,7 @@ impl Console {
     async fn post(&self, request: &mut Request) -> Result<Response> {
         session::check_origin(&request.head, &self.cx.own_url())?;
         let values = Values::read(request, self.cx.limits.body_bytes).await;
-        let values = values.map_err(|problem| forms::explain_unread(&request.head, problem))?;
+        let values = values.or_else(|problem| forms::unread(&request.head, problem))?;
         self.admit(&request.head, Some(values)).await
     }
 
@@ -158,7 +158,7 @@ impl Console {
         };
 
         let response = if carried.is_empty() {
-            Url::of(&api.head).redirect()
+            Url::of(&api.head).with(session::SWITCHED, "").redirect()
         } else {
             let mut visit = Visit::begin(api).await?;
             visit.load_attention().await;
@@ -181,6 +181,8 @@ async fn route(visit: &mut Visit, posted: Option<Values>) -> Result<Response> {
         (["do", _], Some(values)) => return forms::submit(visit, values).await,
         (["do", _], None) => forms::open(visit).await,
         (["export", file], None) => return export::serve(visit, file).await,
+        // A page that is not refreshed as a whole still asks for its header.
+        (["header"], None) => Ok(Page::new("", "")),
         ([], None) => screens::show(visit, "").await,
         ([name], None) => screens::show(visit, name).await,
         _ => Err(Problem::no_page()),

@@ -36,6 +36,9 @@ const LOCAL_TIME: Duration = Duration::from_secs(600);
 /// Maximum number of such sessions. A further one evicts the oldest.
 const MAX_LOCAL_SESSIONS: usize = 1_000;
 
+/// The parameter of a link that leads from a failed node to another.
+pub(super) const SWITCHED: &str = "switched";
+
 const USER: &str = "_user";
 const PASSWORD: &str = "_password";
 /// The two inputs for the password that replaces a one-time password.
@@ -145,10 +148,19 @@ async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> 
     let old = values.get(PASSWORD);
     let [new, repeated] = NEW_PASSWORD.map(|name| values.get(name));
     let checked = check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await;
-    let (caller, _) = checked.map_err(|error| Problem::of(&api.head, error))?;
+    // After a double click, the first request has already set the new password, so signing in with that decides.
+    let was_replaced =
+        |problem: &Problem| problem.status == StatusCode::UNAUTHORIZED && !new.is_empty() && new == repeated;
+    let caller = match checked.map_err(|error| Problem::of(&api.head, error)) {
+        Err(problem) if was_replaced(&problem) => return Ok(new),
+        checked => checked?.0,
+    };
 
+    if !values.has(NEW_PASSWORD[0]) {
+        return Err(Problem::new(StatusCode::OK, "This is a one-time password. Enter it again, and choose a new one."));
+    }
     if new.is_empty() || new.starts_with(ONE_TIME) {
-        return Err(Problem::bad_input("this is a one-time password: enter it again and choose a new password"));
+        return Err(Problem::bad_input("choose a new password of your own"));
     }
     if new != repeated {
         return Err(Problem::bad_input("the new passwords do not match"));
@@ -157,8 +169,10 @@ async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> 
     // Whoever generated the one-time password has already decided about the user's tokens.
     let body = json!({"password": new, "end_tokens": false});
     let call = Call::new(Method::PUT, Url::api("users").join(user).join("password"), body.to_string());
-    Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }.write(&call).await?;
-    Ok(new)
+    match (Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }).write(&call).await {
+        Err(problem) if !was_replaced(&problem) => Err(problem),
+        _ => Ok(new),
+    }
 }
 
 pub(super) fn is_sign_in(values: &Values) -> bool {
@@ -167,31 +181,30 @@ pub(super) fn is_sign_in(values: &Values) -> bool {
 
 /// Renders the sign-in form, carrying over the input of an interrupted form.
 pub(super) fn sign_in_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem>) -> Response {
-    form_page(cx, head, carried, problem, None)
+    form_page(cx, head, carried, problem, &Values::default())
 }
 
 /// Renders the sign-in form after a failure. For a one-time password, it also asks for a new one.
 pub(super) fn refused_page(cx: &Context, head: &Head, sent: &Values, carried: Values, problem: Problem) -> Response {
-    let one_time_user = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
-    form_page(cx, head, carried, Some(problem), one_time_user)
+    form_page(cx, head, carried, Some(problem), sent)
 }
 
-/// Renders the sign-in form. If `one_time_user` is set, it also asks that user for a new password.
-fn form_page(
-    cx: &Context,
-    head: &Head,
-    carried: Values,
-    problem: Option<Problem>,
-    one_time_user: Option<&str>,
-) -> Response {
+/// Renders the sign-in form. It keeps the name that was `sent`, but no password.
+fn form_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem>, sent: &Values) -> Response {
     let mut page = Page::new("", "Sign in");
     page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
     page.notices.extend(problem.map(|problem| match problem.status {
         StatusCode::UNAUTHORIZED => Notice::new(Tone::Bad, "Invalid user name or password."),
+        // The next step of a first sign-in is no error.
+        StatusCode::OK => Notice::new(Tone::Info, problem.message),
         _ => problem.into(),
     }));
+    if head.param(SWITCHED).is_some() {
+        let reason = "Browsers keep a sign-in for one host name only. You then return to the same page.";
+        page = page.notice(Notice::new(Tone::Info, "Sign in to continue on this node.").more(reason));
+    }
     if !carried.is_empty() {
-        page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to return to your form."));
+        page = page.notice(Notice::new(Tone::Info, "Your session has ended. Sign in to return to your form."));
     }
 
     let input = |name, label, kind, autocomplete| Input {
@@ -200,10 +213,10 @@ fn form_page(
         ..Input::new(name, label, Control::Line(kind))
     };
     let mut inputs = vec![
-        input(USER, "User name", "text", "username").value(one_time_user.unwrap_or_default()),
+        input(USER, "User name", "text", "username").value(sent.get(USER)),
         input(PASSWORD, "Password", "password", "current-password"),
     ];
-    if one_time_user.is_some() {
+    if sent.get(PASSWORD).starts_with(ONE_TIME) || sent.has(NEW_PASSWORD[0]) {
         let names = NEW_PASSWORD.into_iter().zip(["New password", "Confirm new password"]);
         inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
     }

@@ -2,6 +2,7 @@
 //!
 //! Every screen and form receives a `Visit`, reads the API through it, and is rendered by `Visit::show`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
@@ -10,7 +11,7 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
@@ -21,6 +22,7 @@ use super::api::{Api, Problem, Result, header};
 use super::forms::{self, ActionId};
 use super::list;
 use super::screens::{self, attention};
+use super::session::SWITCHED;
 use super::url::Url;
 use super::view::{Cell, Clock, Frame, Link, Notice, Page, Sorting, Tone, framed_page};
 
@@ -37,10 +39,8 @@ pub(super) struct Visit {
     age: Option<Duration>,
     /// The last journal record that a historical page includes.
     record: Option<String>,
-    cluster: String,
-    /// The version of the cluster's logic, which an upgrade raises. It determines which features are available.
-    #[expect(dead_code, reason = "no screen differs between the rules versions that a cluster serves")]
-    pub(super) rules: Rules,
+    /// This node's present state. Pages read the API instead, and only use this to leave out dead links.
+    state: Arc<State>,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
 }
@@ -70,10 +70,8 @@ impl Visit {
             zone: Zone::named(&view.state.settings.zone),
             calendar: view.state.calendar,
         };
-        let cluster = view.state.cluster_name.to_string();
         let age = if is_fresh { None } else { Some(view.age) };
-        let rules = view.state.rules;
-        Ok(Visit { identity, clock, age, record: None, cluster, rules, attention: None, api })
+        Ok(Visit { identity, clock, age, record: None, state: view.state, attention: None, api })
     }
 
     /// Applies the `at` parameter, if present, to all further reads.
@@ -157,7 +155,12 @@ impl Visit {
 
     /// Returns this page's URL without the parameters of a success notice. Setting an empty value removes a parameter.
     pub(super) fn here(&self) -> Url {
-        Url::of(&self.api.head).with("done", "").with("record", "").with("warning", "").with("seal", "")
+        Url::of(&self.api.head)
+            .with("done", "")
+            .with("record", "")
+            .with("warning", "")
+            .with("seal", "")
+            .with(SWITCHED, "")
     }
 
     /// Returns the URL of another page as of the same time.
@@ -167,13 +170,25 @@ impl Visit {
 
     /// Returns a name that links to its page.
     pub(super) fn named(&self, page: &'static str, name: &str) -> Cell {
-        if name.is_empty() { Cell::text("") } else { Cell::text(name).link(self.page(page).with("name", name)) }
+        self.linked(Cell::text(name), page, name)
+    }
+
+    /// Links a cell to an object's page, unless that is gone or the user may not see it.
+    fn linked(&self, cell: Cell, page: &'static str, name: &str) -> Cell {
+        let has_page = match page {
+            _ if name.is_empty() => false,
+            _ if self.is_historical() => true,
+            "slave" => self.may(Right::View) && self.state.slaves.contains_key(name),
+            "pool" => self.state.pools.by_name.contains_key(name),
+            _ => true,
+        };
+        if has_page { cell.link(self.page(page).with("name", name)) } else { cell }
     }
 
     /// Returns a slave's label, linked to its page.
     pub(super) fn slave(&self, id: &str, label: Option<&str>) -> Cell {
         let label = label.filter(|label| !label.trim().is_empty()).unwrap_or(id);
-        Cell::text(label).link(self.page("slave").with("name", id))
+        self.linked(Cell::text(label), "slave", id)
     }
 
     /// Returns the sort order of a table. `default` is a column heading, with a leading `-` for descending order.
@@ -202,10 +217,11 @@ impl Visit {
         let own = status.members.iter().find(|member| member.id == status.node);
         let others = status.members.iter().filter(|member| member.id != status.node && member.down_since.is_none());
         let frame = Frame {
-            cluster: &self.cluster,
+            cluster: &self.state.cluster_name,
             user: self.named("user", &self.identity.username),
             node: own.map_or("this node", |own| &own.member.name),
             others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
+            can_look_back: self.may(Right::View),
             takes_writes: !self.is_stale(),
             data_time: self.data_time(),
             navigation: screens::navigation(self),

@@ -48,7 +48,7 @@ class Browser:
         options.binary_location = program
         options.accept_insecure_certs = True
         flags = [*FLAGS.split(), "disable-dev-shm-usage", "no-proxy-server", "hide-scrollbars"]
-        flags += ["host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2"]
+        flags += ["host-resolver-rules=MAP *.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2"]
         flags += ["no-sandbox"] if os.geteuid() == 0 else []
         for flag in flags:
             options.add_argument(f"--{flag}")

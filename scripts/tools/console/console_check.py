@@ -63,7 +63,7 @@ class Day:
         self.estate.live()
         wait_until(
             "the page says that its session has ended",
-            lambda: "Your session has expired" in self.browser.text(),
+            lambda: "Your session has ended" in self.browser.text(),
             PAGE_SECONDS,
             ignore=TRANSIENT,
         )
@@ -412,6 +412,98 @@ class Day:
         self.browser.sees("did not come from the console")
         assert self.estate.api().get("pools/web")["name"] == "web"
 
+    def see_consequences(self) -> None:
+        """is told what a change ends, chooses nobody, and uploads the wrong file"""
+        self.open("do/edit-user?name=reviewer-1")
+        self.browser.fill({"Disabled": ""})
+        self.browser.press("Save")
+        self.browser.sees("This change ends 1 seat")
+        self.inspect("disable-user")
+        self.open("do/set-password?name=reviewer-1")
+        self.browser.sees("This change ends 1 seat")
+        self.inspect("set-password")
+
+        self.open("do/limit-seats?name=review")
+        self.send({"Allowed": "nobody"}, "Set limits", "Set limits")
+        self.browser.sees("nobody")
+        self.inspect("nobody")
+        self.open("do/limit-seats?name=review")
+        self.send({"Allowed": "everybody"}, "Set limits", "Set limits")
+
+        for name, content in (("order.pdf", b"%PDF-1.7 \xff\xfe"), ("large.lic", b"x" * (3 << 20))):
+            (self.estate.folder / name).write_bytes(content)
+            self.open("do/install-license")
+            self.browser.fill({"License file": str(self.estate.folder / name)})
+            self.browser.press("Preview")
+            self.browser.sees("License file", name if name.endswith("pdf") else "at a time")
+        self.inspect("refused-file")
+
+        self.open("manual/search?q=%22finalize.%22")
+        self.browser.sees("contain all of these words")
+
+    def keep_the_row(self) -> None:
+        """keeps the focus on a job's button while the rows move"""
+        self.open("seats")
+        button = self.browser.find('//tr[contains(., "reviewer-3")]//a[.="Release"]')
+        address = button.get_attribute("href")
+        self.browser.driver.execute_script("arguments[0].focus()", button)
+        first = self.estate.api().get("sessions")["items"][0]
+        self.estate.api().post(f"sessions/{first['seat']}/release", {})
+        wait_until("the row is gone", lambda: first["client"] not in self.browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
+        assert self.browser.driver.switch_to.active_element.get_attribute("href") == address
+
+    def visit_as_others(self) -> None:
+        """follows every link as a pool's owner, and reserves seats as an operator"""
+        api = self.estate.api()
+        api.call("PATCH", "slaves/web-1", {"label": "front"})
+        for name, roles in (("olga", []), ("otto", ["operator"])):
+            api.post("users", {"name": name, "password": USER_PASSWORD, "roles": roles})
+        api.call("PUT", "user-groups/web-team", {"roles": [], "members": ["olga"]})
+        api.call("PATCH", "pools/web", {"owner": "web-team"})
+
+        browser = Browser(self.estate.folder)
+        with browser.driver:
+            other = Day(self.estate, browser, self.screenshots)
+            other.open("pool?name=web")
+            browser.fill({"User name": "olga", "Password": USER_PASSWORD})
+            browser.press("Sign in")
+            browser.sees("front")
+            assert "Look back" not in browser.text()
+            other.inspect("owner")
+            links = "return [...document.querySelectorAll('main a, nav a')].map(a => a.href)"
+            for address in set(browser.driver.execute_script(links)):
+                status = browser.driver.execute_script("return fetch(arguments[0]).then(answer => answer.status)", address)
+                assert status == 200, address
+
+            browser.press("Sign out")
+            other.open("do/reserve-seats?name=review")
+            browser.fill({"User name": "otto", "Password": USER_PASSWORD})
+            browser.press("Sign in")
+            browser.fill({"For": "group:labb", "Seats": "1"})
+            browser.press("Reserve seats")
+            browser.sees("User group labb does not exist")
+            other.inspect("unknown-group")
+        self.faults += other.faults
+
+    def switch_nodes(self) -> None:
+        """loses the node of a form, and goes on under another host name"""
+        browser = Browser(self.estate.folder)
+        with browser.driver:
+            other = Day(self.estate, browser, self.screenshots)
+            browser.driver.get(f"{self.estate.nodes[2].api.replace('127.0.0.1', 'n3.example')}/ui/do/edit-pool?name=web")
+            other.sign_in()
+            self.estate.nodes[2].kill()
+            wait_until("the banner shows", lambda: "is not responding" in browser.text(), PAGE_SECONDS, ignore=TRANSIENT)
+            assert "Accepts writes" not in browser.text()
+            other.inspect("dead-node")
+            browser.press("Go to n1")
+            browser.sees("for one host name only")
+            other.inspect("switched")
+            other.sign_in()
+            browser.sees("Edit pool: web")
+        self.faults += other.faults
+        self.estate.cluster.start_all()
+
     def lose_leader(self) -> None:
         """loses the leader in the middle of a form"""
         self.open("do/hand-over?name=2")
@@ -494,6 +586,7 @@ class Day:
 STEPS = [Day.begin, Day.look_around, Day.install, Day.read_previews, Day.edit_pool, Day.watch, Day.release, Day.unlock]
 STEPS += [Day.download, Day.read_the_manual, Day.use_a_phone, Day.print_statement, Day.use_menus]
 STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.create_tokens]
+STEPS += [Day.keep_the_row, Day.see_consequences, Day.visit_as_others, Day.switch_nodes]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 
 

@@ -83,7 +83,10 @@ def with_sorted_missing_data(view: Any) -> Any:
     """Sorts the missing data of a statement, whose order only says what to settle first."""
     if not isinstance(view, dict) or not isinstance(view.get("missing_data"), list):
         return view
-    return {**view, "missing_data": sorted(view["missing_data"], key=lambda entry: (entry["slave"], entry["reason"], entry["from"]))}
+    return {
+        **view,
+        "missing_data": sorted(view["missing_data"], key=lambda entry: (entry["slave"], entry["reason"], entry["from"])),
+    }
 
 
 def table_differences(old: list[str], new: list[str]) -> Iterator[Difference]:

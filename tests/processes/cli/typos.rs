@@ -52,13 +52,13 @@ fn cluster() -> Cluster {
 #[test]
 fn unknown_names_get_a_warning() {
     let cluster = cluster();
-    let (user, group) = ("user `nobdy` does not exist", "user group `nogroup` does not exist");
+    let (user, group) = ("user `nobdy` does not exist", "user group nogroup does not exist");
     for (line, expected) in [
         ("user-group put lab --member admin", &[][..]),
         ("seat rules cad --allow user:admin,group:lab", &["removes the access of everyone who is not listed"]),
-        ("seat rules cad --allow user:nobdy --priority user:nobdy=3 --append", &[user]),
+        ("seat rules cad --allow user:nobdy --priority user:nobdy=3 --append", &["user nobdy does not exist"]),
         ("seat rules cad --deny group:nogroup", &[group]),
-        ("seat rules cad --priority group:nogroup=3 --append", &[group]),
+        ("seat rules cad --priority group:other=3 --append", &["user group other does not exist"]),
         ("seat reserve cad user:nobdy 1", &["nobdy"]),
         ("user-group edit lab --remove nobdy,admin", &[user]),
         ("seat sessions --type cad --of admin", &[]),

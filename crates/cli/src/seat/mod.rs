@@ -361,24 +361,10 @@ fn queue_columns(context: &Context, queue: &Value) -> Vec<Field> {
     columns
 }
 
-/// Reserves seats for a user or group. The cluster accepts a name that does not exist and still keeps the seats from
-/// everyone else, so such a name gets a warning.
 async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
-    let look_up_principal = match principal.split_once(':') {
-        Some(("user", user)) => Request::user(user),
-        Some(("group", group)) => Request::user_group(group),
-        _ => return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}"))),
-    };
-
-    let client = context.client.connect()?;
+    sharing::check_principal(principal)?;
     let request = Request::reserve_seats(name, principal, &NewReservation::new(seats));
-    let seat_type = client.send(request).await?.json()?;
-    if seats > 0 && matches!(client.send(look_up_principal).await, Err(ClientError::Refused { status: 404, .. })) {
-        print::say(&format!(
-            "warning: {principal} not found; the seats stay unused until you create it or remove the reservation"
-        ));
-    }
-    bind::show(context, &seat_type)
+    bind::show(context, &context.client.connect()?.send(request).await?.json()?)
 }
 
 /// Connects to the cluster, and resolves `name` to the id of a session.

@@ -4,7 +4,7 @@
 //! the result unless someone else has changed the rules meanwhile, in which case the edit starts over. It also notes
 //! each *loss*, which is something that the change removes, and prints the options that restore it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use clap::Args;
 use quartermaster_client::types::{SeatRules, SeatRulesChanges, SeatType};
@@ -13,7 +13,7 @@ use quartermaster_types::quantity;
 
 use crate::list::{Names, all, names};
 use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target, summarize};
-use crate::{Context, Failure, warnings};
+use crate::{Context, Failure};
 
 const ALLOWED: List = List { option: "--allow", noun: "allowed users and groups", syntax: Syntax::Name };
 const DENIED: List = List { option: "--deny", noun: "denied users and groups", syntax: Syntax::Name };
@@ -74,7 +74,6 @@ impl RuleLists {
             changes.priorities = self.new_priorities(&mut editor, rules.as_ref())?;
 
             if let Some(reply) = editor.write(Request::set_seat_rules(name, &changes)).await? {
-                warnings::unknown_principals(client, self.added_principals()?).await;
                 return Ok(reply);
             }
         }
@@ -147,16 +146,6 @@ impl RuleLists {
     fn given_priorities(&self) -> Result<Vec<String>, Failure> {
         let given = all(self.priorities.clone());
         if self.mode.remove { Ok(given) } else { Ok(format_priorities(&parse_priorities(&given)?)) }
-    }
-
-    /// Returns the users and groups that the options put on a list.
-    fn added_principals(&self) -> Result<BTreeSet<String>, Failure> {
-        if self.mode.remove {
-            return Ok(BTreeSet::new());
-        }
-
-        let prioritized = parse_priorities(&all(self.priorities.clone()))?.into_keys();
-        Ok(all([self.allow.clone(), self.deny.clone()].concat()).into_iter().chain(prioritized).collect())
     }
 }
 

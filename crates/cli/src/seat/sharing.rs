@@ -1,7 +1,5 @@
 //! `seat limit` and `seat cancel`: keep one user or group from taking all seats of a type.
 
-use std::collections::BTreeSet;
-
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{CancelWaitingRequest, NewSeatLimit};
@@ -9,7 +7,7 @@ use quartermaster_core::domain::seat::rules::Principal;
 use quartermaster_types::quantity::{self, counted};
 
 use super::bind;
-use crate::{Context, Failure, warnings};
+use crate::{Context, Failure};
 
 const LIMIT_EXAMPLES: &str = "\
 Examples:
@@ -30,18 +28,18 @@ pub(crate) struct Limit {
     tokens: u64,
 }
 
+pub(super) fn check_principal(text: &str) -> Result<(), Failure> {
+    let ambiguous = || Failure::usage(format!("ambiguous name: use user:{text} or group:{text}"));
+    Principal::parse(text).map(drop).ok_or_else(ambiguous)
+}
+
 impl Limit {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let Limit { name, principal, tokens } = self;
-        if Principal::parse(&principal).is_none() {
-            return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}")));
-        }
+        check_principal(&principal)?;
 
         let client = context.client.connect()?;
         let reply = client.send(Request::limit_seats(&name, &principal, &NewSeatLimit::new(tokens))).await?;
-        if tokens > 0 {
-            warnings::unknown_principals(&client, BTreeSet::from([principal])).await;
-        }
         bind::show(context, &reply.json()?)
     }
 }

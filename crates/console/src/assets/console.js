@@ -3,6 +3,7 @@
 
 const EVERY_MS = 5000;
 const TIMEOUT_MS = 10000;
+const MIN_PASSWORD_CHARS = 8;
 
 const byId = (id) => document.getElementById(id);
 
@@ -32,23 +33,40 @@ function patch(shown, fresh) {
 
 const isPaused = () => sessionStorage.getItem("paused") === "true";
 
-/** Returns whether an update could destroy a selection, or text that has not been submitted yet. */
+const isLive = "live" in document.body.dataset;
+
+/** Returns whether an update could destroy a selection or unsubmitted text, or move a row that is about to be clicked. */
 function isOnHold() {
   const field = document.activeElement;
-  return !getSelection().isCollapsed || (field instanceof HTMLInputElement && field.value !== field.defaultValue);
+  const isTyping = field instanceof HTMLInputElement && field.value !== field.defaultValue;
+  return isTyping || !getSelection().isCollapsed || document.querySelector("td.buttons a:hover") !== null;
 }
 
-/** Refreshes the page. Returns whether to keep polling. */
+/** Updates the page. The focus stays with its link if that moves to another row, and never passes to another object. */
+function update(fresh) {
+  const focused = document.activeElement;
+  const address = focused.getAttribute("href");
+  for (const id of ["state", "attention", "main"]) patch(byId(id), fresh.getElementById(id));
+
+  if (address !== null && focused.getAttribute("href") !== address) {
+    const moved = [...document.links].find((link) => link.getAttribute("href") === address);
+    (moved ?? byId("main")).focus({ preventScroll: true });
+  }
+}
+
+/** Refreshes the page, or only checks the node if the page must stay as it is. Returns whether to keep polling. */
 async function refresh() {
-  if (document.hidden || isPaused() || isOnHold()) return true;
+  if (document.hidden) return true;
+  const isWhole = isLive && !isPaused() && !isOnHold();
   try {
-    const answer = await fetch(location.href, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-    const isRefused = answer.status >= 400 && answer.status < 500;
+    const answer = await fetch(isWhole ? location.href : "/ui/header", { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const isRefused = isWhole && answer.status >= 400 && answer.status < 500;
     byId("unreachable").hidden = answer.status < 500;
     byId("outdated").hidden = !isRefused;
     if (answer.ok) {
       const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
-      for (const id of ["state", "attention", "main"]) patch(byId(id), fresh.getElementById(id));
+      if (isWhole && !isOnHold()) update(fresh);
+      else patch(document.querySelector("#state .badge"), fresh.querySelector("#state .badge"));
     }
     return !isRefused;
   } catch {
@@ -68,7 +86,7 @@ async function keepUpToDate() {
     label();
   });
   label();
-  pause.hidden = false;
+  pause.hidden = !isLive;
   do {
     await new Promise((resolve) => setTimeout(resolve, EVERY_MS));
     label();
@@ -141,4 +159,13 @@ function keepTyped(form) {
 
 document.querySelectorAll("main form.edit").forEach(keepTyped);
 
-if ("live" in document.body.dataset) keepUpToDate();
+// A page never returns a password, so the browser catches a mistake before it would clear the form.
+for (const repeated of document.querySelectorAll("input[name=_repeated]")) {
+  const first = repeated.form.querySelector("input[autocomplete=new-password]");
+  first.minLength = MIN_PASSWORD_CHARS;
+  repeated.form.addEventListener("input", () => {
+    repeated.setCustomValidity(repeated.value === first.value ? "" : "The passwords do not match.");
+  });
+}
+
+if (byId("state")) keepUpToDate();

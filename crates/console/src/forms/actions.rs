@@ -84,7 +84,7 @@ const TO_POOL: Field = field("name", "To pool", Kind::Pool, "");
 const MOVING: &str = "Future reports count against the new pool. Today's usage so far stays with the old one.";
 const ROLES: Field = field(name!(User.roles), "Roles", Kind::Roles, "");
 const RIGHTS: Field = field(name!(Role.rights), "Permissions", Kind::Rights, "");
-const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "One user per line.");
+pub(super) const MEMBERS: Field = field(name!(UserGroup.members), "Members", Kind::Names, "One user per line.");
 const ONLY_SLAVE: Field = field(
     name!(User.slave),
     "Reports only for",
@@ -102,8 +102,8 @@ pub(crate) const SEAT_RULES: &[Field] = &[
     field(
         name!(SeatRules.allow),
         "Allowed",
-        Kind::NamesOrNull,
-        "One user:NAME or group:NAME per line. Leave empty to allow everyone.",
+        Kind::Allowed,
+        "Either everybody, or nobody, or one user:NAME or group:NAME per line.",
     ),
     field(name!(SeatRules.deny), "Denied", Kind::Names, "One user:NAME or group:NAME per line."),
     field(
@@ -209,7 +209,8 @@ const LICENSES: &[Action] = &[
     },
     Action {
         subject: Subject::License,
-        effect: "The license stops applying immediately. To reinstall it, you will need the license file.",
+        effect: "The license stops applying immediately. To reinstall it, you will need the license file. To install \
+            another one in its place, use Replace.",
         confirm: Confirm::Name,
         replays: true,
         ..action(ActionId::RemoveLicense, "Remove license", "Remove", "removeLicense")
@@ -393,7 +394,7 @@ const SEATS: &[Action] = &[
             Kind::Flag,
             "The borrower's proof stays valid until it expires. This does not work for a site-bound license.",
         )],
-        effect: "The session ends immediately, and its seat goes to the next client in the queue.",
+        effect: "The seat goes to the next client in the queue at once. Its program only stops at its next heartbeat.",
         confirm: Confirm::Name,
         ..action(ActionId::ReleaseSeat, "Release seat", "Release", "releaseSession")
     },
@@ -478,7 +479,8 @@ const JOURNAL: &[Action] = &[Action {
 
 const CLUSTER: &[Action] = &[
     Action {
-        effect: "The file contains all of the cluster's data, including password hashes. Verify it after saving: \
+        effect: "The file contains all of the cluster's data, including password hashes. A download does not count \
+             as the cluster's last verified backup. Verify it after saving: \
              quartermaster backup verify FILE --ca ca.pem",
         then: NextStep::Download("backup"),
         ..action(ActionId::BackUp, "Download backup", "Back up now", "getBackup")
@@ -527,7 +529,7 @@ const PEOPLE: &[Action] = &[
     },
     Action {
         subject: USER,
-        fields: &[PASSWORD, field("end_tokens", "API tokens", Kind::EndTokens, "")],
+        fields: &[PASSWORD, field(password::END_TOKENS, "API tokens", Kind::EndTokens, "")],
         effect: "This ends the user's other sign-ins and their seats, and clears their lockouts. If you set your own \
             password, the seats that your API tokens have taken stay.",
         then: NextStep::Page("user"),
@@ -592,12 +594,14 @@ const PEOPLE: &[Action] = &[
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
         fields: &[ROLES, MEMBERS],
         effect: "Members have the group's roles in addition to their own. People whom a link admits stay members.",
+        flow: Flow::Members,
         confirm: Confirm::Preview,
         ..edit(ActionId::EditUserGroup, "Edit group", "Edit", "putUserGroup")
     },
     Action {
         subject: Subject::Item("user-groups", name!(UserGroup.name)),
-        effect: "The members keep their accounts but lose the group's roles.",
+        effect: "The members keep their accounts, but lose the group's roles, reservations and places on allow lists. \
+            People whom only its links admit also lose their tokens and seats.",
         confirm: Confirm::Name,
         ..action(ActionId::DeleteUserGroup, "Delete group", "Delete", "deleteUserGroup")
     },
@@ -684,6 +688,21 @@ mod tests {
     fn every_id_has_one_row() {
         for id in ActionId::VARIANTS {
             assert_eq!(all().filter(|(_, action)| action.id == *id).count(), 1, "the rows of {id:?}");
+        }
+    }
+
+    /// Every other form can show its warnings between its input and its confirmation.
+    #[test]
+    fn a_form_with_a_password_can_be_previewed_before_any_input() {
+        let mut values = super::super::Values::default();
+        password::fill_in_any(&mut values);
+        for (_, action) in all().filter(|(_, action)| action.fields.iter().any(|field| field.kind == Kind::Password)) {
+            let is_new = action.subject == Subject::None;
+            assert!(
+                action.confirm == Confirm::No && (is_new || action.call("ann", &values).is_ok()),
+                "{:?}",
+                action.id
+            );
         }
     }
 }

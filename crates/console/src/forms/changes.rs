@@ -1,5 +1,6 @@
 //! Shows the changes that a dry run reports. Only what is known to be harmless is collapsed.
 
+use quartermaster_core::domain::license::BuiltinGrant;
 use quartermaster_types::api::{Change, DryRunChanges, LicenseState};
 
 use crate::view::{Block, Cell, Table, words};
@@ -16,6 +17,10 @@ pub(super) fn blocks(visit: &Visit, dry_run: &DryRunChanges, summary: &str) -> V
     let mut blocks = Vec::new();
     if !shown.is_empty() {
         blocks.push(Block::Table(table(visit, &shown)));
+    }
+    let free = Some(hex::encode(BuiltinGrant::ElasticBasic.id()));
+    if dry_run.changes.iter().any(|change| change.license == free && change.before.is_null()) {
+        blocks.push(Block::text("Elasticsearch falls back to its free license, whose limit covers no paid features."));
     }
     if dry_run.more_changes > 0 {
         blocks.push(Block::text(format!("And {} more.", dry_run.more_changes)));

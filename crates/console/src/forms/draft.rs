@@ -5,7 +5,8 @@
 //! 1. [`Draft::open`] fills the fields from the subject. The form also carries these initial values and the subject's
 //!    version.
 //! 2. If the action needs a preview, the first submission only shows a dry run. The form now carries a fingerprint of
-//!    the previewed request.
+//!    the previewed request. Every action needs one if its dry run has a warning, or if it removes entries from a list.
+//!    A password never returns to the browser, so its form shows those warnings as soon as it opens.
 //! 3. [`Draft::send`] performs the action if the request still has that fingerprint.
 //! 4. If somebody else has changed the subject in the meantime, the API refuses the request. Both changes are then
 //!    merged, and the form is shown again.
@@ -22,7 +23,7 @@ use super::action::{Action, Confirm, NextStep, fingerprint};
 use super::field::{Field, Kind};
 use super::issuing::{LicenseForm, Submission};
 use super::subject::{Subject, SubjectState};
-use super::{Values, edits, preview, requested_action, slaves};
+use super::{Values, edits, password, preview, requested_action, slaves};
 use crate::api::{self, Call, Precondition, Problem, Result, header};
 use crate::export::attachment;
 use crate::url::Url;
@@ -45,8 +46,10 @@ pub(super) struct Draft<'a> {
     action: &'static Action,
     current: SubjectState,
     values: Values,
-    /// A warning about entered names that the cluster does not know.
+    /// A warning about entered slaves that the cluster does not know.
     unknown_names: Option<String>,
+    /// True if the input has consequences that the form's description does not name.
+    has_consequences: bool,
     /// The further state of a form that installs licenses.
     license: Option<LicenseForm<'a>>,
 }
@@ -54,8 +57,8 @@ pub(super) struct Draft<'a> {
 /// What a form would do with its current input.
 struct Preview {
     sections: Vec<Section>,
-    /// True if the input would have no effect, so that the user probably wants to change it.
-    changes_nothing: bool,
+    /// True if the user probably has to change the input, for example because it would have no effect.
+    needs_input: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -78,7 +81,7 @@ impl<'a> Draft<'a> {
             }
             current => current?,
         };
-        Ok(Draft { visit, screen, action, current, values, unknown_names: None, license })
+        Ok(Draft { visit, screen, action, current, values, unknown_names: None, has_consequences: false, license })
     }
 
     /// Opens a form filled with the current values.
@@ -118,7 +121,35 @@ impl<'a> Draft<'a> {
 
     /// Returns true if a preview is required. An unknown name may be a typo, so it always forces one.
     fn needs_preview(&self) -> bool {
-        self.action.confirm == Confirm::Preview || self.unknown_names.is_some()
+        self.action.confirm == Confirm::Preview || self.unknown_names.is_some() || self.has_consequences
+    }
+
+    /// Decides whether an action without a preview of its own needs one for this input.
+    async fn find_consequences(&mut self) {
+        let is_plain =
+            self.action.confirm == Confirm::No && self.action.writes() && self.field(Kind::Password).is_none();
+        // The repetition of a form only gets the first response again.
+        if !is_plain || was_processed(self.visit, self.values.get(KEY)).await {
+            return;
+        }
+
+        let removes_entries = self.action.fields.iter().any(|field| edits::removes_entries(field, &self.values));
+        self.has_consequences = removes_entries || !self.warnings(self.call()).await.is_empty();
+    }
+
+    /// Returns the warnings of a dry run. An error is left for the real request, whose refusal the journal records.
+    async fn warnings(&self, call: Result<Call>) -> Vec<String> {
+        let Ok(call) = call else { return Vec::new() };
+        let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
+        self.visit.api.write(&Call { url, ..call }).await.as_ref().map(api::warnings).unwrap_or_default()
+    }
+
+    /// Returns the consequences of a new password, which do not depend on it.
+    async fn password_preview(&self) -> Option<Preview> {
+        let mut values = self.values.clone();
+        password::fill_in_any(&mut values);
+        let section = preview::consequences(&self.warnings(self.action.call(self.visit.param("name"), &values)).await)?;
+        Some(Preview { sections: vec![section], needs_input: true })
     }
 
     /// Expands each label in a list of slaves to `label / GUID`, and prepares a warning about unknown names.
@@ -134,21 +165,6 @@ impl<'a> Draft<'a> {
             }
         }
         Ok(())
-    }
-
-    /// Prepares a warning if the entered `user:NAME` or `group:NAME` does not exist.
-    async fn check_principal(&mut self) {
-        let Some(field) = self.field(Kind::Principal) else { return };
-        let (list, noun, name) = match self.values.get(field.name).trim().split_once(':') {
-            Some(("user", name)) => ("users", "user", name),
-            Some(("group", name)) => ("user-groups", "user group", name),
-            _ => return,
-        };
-
-        let found = self.visit.api.read(Url::api(list).join(name)).await;
-        if found.is_err_and(|problem| problem.status == StatusCode::NOT_FOUND) {
-            self.unknown_names = Some(format!("There is no {noun} {}.", readable(name)));
-        }
     }
 
     /// Returns the reason why the action is impossible now, if it is a write.
@@ -171,7 +187,7 @@ impl<'a> Draft<'a> {
         }
 
         self.resolve_slaves().await?;
-        self.check_principal().await;
+        Box::pin(self.find_consequences()).await;
         let one_time = self.action.flow.generate_password(self.visit, &mut self.values);
         let call = self.call()?;
 
@@ -216,7 +232,8 @@ impl<'a> Draft<'a> {
                 self.success_redirect(&record, &warnings.join(" "))
             }
             NextStep::Token => {
-                self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
+                let lead = [api::warnings(&response), vec!["Copy it now.".to_owned()]].concat().join(" ");
+                self.secret_page("Your new token", &lead, api::body::<TokenAnswer>(&response)?.token)
             }
             NextStep::Download(extension) => self.download(response, extension),
             NextStep::SignedPosition => {
@@ -268,6 +285,9 @@ impl<'a> Draft<'a> {
     /// Renders the form with its preview or error.
     pub(super) async fn page(mut self, problem: Option<Problem>) -> Page {
         let mut page = self.page_heading();
+        if self.action.fields.is_empty() && !self.was_submitted() {
+            Box::pin(self.find_consequences()).await;
+        }
         let mut preview = match problem.or_else(|| self.read_only()) {
             Some(problem) => Err(problem),
             None => self.preview().await,
@@ -295,9 +315,12 @@ impl<'a> Draft<'a> {
 
         // The input stays open whenever the user is likely to change it.
         let mut is_settled = false;
+        // Without any input, submitting the form could only repeat the refusal of its dry run.
+        let is_hopeless =
+            self.action.fields.is_empty() && preview.as_ref().is_err_and(|problem| problem.refusal().is_some());
         let page = match preview {
             Ok(Some(preview)) => {
-                is_settled = !has_conflict && !preview.changes_nothing;
+                is_settled = !has_conflict && !preview.needs_input;
                 preview.sections.into_iter().fold(page.lead(&self.preview_lead()), Page::section)
             }
             Ok(None) => page,
@@ -312,13 +335,18 @@ impl<'a> Draft<'a> {
         let width = if is_beside { Width::Beside } else { Width::Full };
         // A form that is confirmed by name shows its preview before the user has seen the fields.
         let collapses_input = is_settled && self.action.confirm != Confirm::Name;
-        page.section(Section::new("").width(width).block(self.form(collapses_input).await))
+        page.section(Section::new("").width(width).block(self.form(collapses_input, is_hopeless).await))
     }
 
-    /// Returns the preview of licenses again after its confirmation has failed, because the next click confirms it.
+    /// Returns the preview again after its confirmation has failed, because the next click confirms it.
     async fn kept_preview(&mut self) -> impl Iterator<Item = Section> + use<> {
-        let is_confirmed = self.license.is_some() && !self.values.get(PREVIEWED).is_empty();
-        let preview = if is_confirmed { Box::pin(self.dry_run()).await.ok() } else { None };
+        let preview = if self.field(Kind::Password).is_some() {
+            self.password_preview().await
+        } else if self.values.get(PREVIEWED).is_empty() || self.read_only().is_some() {
+            None
+        } else {
+            Box::pin(self.dry_run()).await.ok()
+        };
         preview.into_iter().flat_map(|preview| preview.sections)
     }
 
@@ -363,6 +391,10 @@ impl<'a> Draft<'a> {
 
     /// Returns the preview, if one is due, and remembers which request it describes.
     async fn preview(&mut self) -> Result<Option<Preview>> {
+        if self.field(Kind::Password).is_some() {
+            return Ok(self.password_preview().await);
+        }
+
         let is_due = match self.action.confirm {
             // The preview is shown at once, unless a required field is still empty.
             Confirm::Name => self.was_submitted() || self.call().is_ok(),
@@ -400,7 +432,7 @@ impl<'a> Draft<'a> {
         if let Some(license) = &mut self.license
             && let Some(sections) = license.preview_proposal(&mut self.values).await?
         {
-            return Ok(Preview { sections, changes_nothing: license.changes_nothing() });
+            return Ok(Preview { sections, needs_input: license.changes_nothing() });
         }
 
         let call = self.call()?;
@@ -408,12 +440,13 @@ impl<'a> Draft<'a> {
         let response = self.visit.api.write(&Call { url, ..call.clone() }).await?;
 
         let preview = if let Some(license) = &mut self.license {
-            Preview { sections: license.preview_file(&mut self.values, &response).await?, changes_nothing: false }
+            Preview { sections: license.preview_file(&mut self.values, &response).await?, needs_input: false }
         } else {
+            self.action.flow.check(&self.values, &response)?;
             let edits = self.own_changes(&call);
-            let changes_nothing = matches!(edits.first(), Some(Block::Empty(_)));
+            let needs_input = matches!(edits.first(), Some(Block::Empty(_)));
             let sections = preview::sections(self.visit, self.action, &self.values, edits, &response).await;
-            Preview { sections, changes_nothing }
+            Preview { sections, needs_input }
         };
         self.action.flow.remember(&mut self.values, &response);
         self.values.set(PREVIEWED, fingerprint(&call.body));
@@ -468,7 +501,7 @@ impl<'a> Draft<'a> {
         inputs
     }
 
-    async fn form(mut self, collapses_input: bool) -> Form {
+    async fn form(mut self, collapses_input: bool, is_hopeless: bool) -> Form {
         let action = self.action;
 
         let mut fields = self.fields().await;
@@ -487,7 +520,7 @@ impl<'a> Draft<'a> {
             collapsed,
             is_dangerous: action.confirm == Confirm::Name,
             // A form that was already submitted can be retried once there is a leader.
-            is_disabled: self.read_only().is_some() && !self.was_submitted(),
+            is_disabled: (is_hopeless || self.read_only().is_some()) && !self.was_submitted(),
             // A form that is itself in the navigation has no screen to return to.
             cancel: Some(self.return_url()).filter(|url| url.path != self.visit.here().path),
             ..Form::post(

@@ -50,6 +50,16 @@ fn only_in<'a>(field: &Field, text: &'a str, other: &str) -> Vec<&'a str> {
     text.lines().filter(|line| !other.contains(key(line))).collect()
 }
 
+/// Returns true if the user has removed lines from a list.
+pub(super) fn removes_entries(field: &Field, values: &Values) -> bool {
+    field.is_list() && !removed(field, values).is_empty()
+}
+
+/// Returns the lines that the user has removed from a list.
+pub(super) fn removed<'a>(field: &Field, values: &'a Values) -> Vec<&'a str> {
+    only_in(field, values.get(&field.initial_name()), values.get(field.name))
+}
+
 /// Lists the first few names and counts the rest.
 pub(super) fn abbreviated_list(names: &[impl AsRef<str>]) -> String {
     let first: Vec<&str> = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect();

@@ -24,6 +24,9 @@ const MAX_CHOICES: usize = 1_000;
 /// The input in which a new password is typed once more.
 pub(super) const REPEATED: &str = "_repeated";
 
+const EVERYBODY: &str = "everybody";
+const NOBODY: &str = "nobody";
+
 pub(crate) struct Field {
     /// The field's name in the API.
     pub(crate) name: &'static str,
@@ -51,8 +54,8 @@ pub(super) enum Kind {
     PoolSlaves,
     /// One of the pools.
     Pool,
-    /// A list with a name on each line; null if it is empty.
-    NamesOrNull,
+    /// A list with a name on each line, or [`EVERYBODY`] for null, or [`NOBODY`] for an empty one.
+    Allowed,
     Number,
     NumberOrNull,
     Bytes,
@@ -101,13 +104,15 @@ impl Field {
     }
 
     /// Converts a value from the API to the text that the user edits.
-    pub(super) fn text(&self, value: &Value) -> String {
+    pub(crate) fn text(&self, value: &Value) -> String {
         match (self.kind, value.as_u64(), value.as_array()) {
             // The pool to move slaves to starts out empty. That field is called `name`, so it would otherwise be filled
             // with the name of the pool that they are leaving.
             (Kind::Pool, ..) => String::new(),
             (Kind::Bytes, Some(bytes), _) => quantity::exact(bytes),
             (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),
+            (Kind::Allowed, _, None) => EVERYBODY.to_owned(),
+            (Kind::Allowed, _, Some(names)) if names.is_empty() => NOBODY.to_owned(),
             (Kind::Flag, ..) if *value == false => String::new(),
             (Kind::TrustRules | Kind::GroupLinks, _, Some(all)) => {
                 all.iter().map(grants::line).collect::<Vec<_>>().join("\n")
@@ -124,12 +129,7 @@ impl Field {
 
         let parsed = match self.kind {
             // Empty and unacceptable input is handled first.
-            Kind::NameOrNull
-            | Kind::NamesOrNull
-            | Kind::NumberOrNull
-            | Kind::User
-            | Kind::UserGroup
-            | Kind::EndTokens
+            Kind::NameOrNull | Kind::NumberOrNull | Kind::User | Kind::UserGroup | Kind::EndTokens
                 if text.is_empty() =>
             {
                 Ok(Value::Null)
@@ -163,9 +163,12 @@ impl Field {
             | Kind::Principal
             | Kind::Order
             | Kind::Choice => Ok(text.into()),
-            Kind::Names | Kind::NamesOrNull => {
-                Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect())
+            Kind::Allowed if text.eq_ignore_ascii_case(EVERYBODY) => Ok(Value::Null),
+            Kind::Allowed if text.eq_ignore_ascii_case(NOBODY) => Ok(Value::Array(Vec::new())),
+            Kind::Allowed if text.is_empty() || text.lines().any(|line| [EVERYBODY, NOBODY].contains(&line.trim())) => {
+                Err(format!("enter either {EVERYBODY}, or {NOBODY}, or users and groups"))
             }
+            Kind::Names | Kind::Allowed => Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect()),
             Kind::Slaves | Kind::PoolSlaves => Ok(text.lines().map(slaves::id).filter(|id| !id.is_empty()).collect()),
             Kind::Roles | Kind::Rights => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
             Kind::Number | Kind::NumberOrNull => quantity::count::<u32>(text)
@@ -209,7 +212,7 @@ impl Field {
         matches!(
             self.kind,
             Kind::Names
-                | Kind::NamesOrNull
+                | Kind::Allowed
                 | Kind::Slaves
                 | Kind::Roles
                 | Kind::Rights
@@ -226,7 +229,7 @@ impl Field {
                 Some(choices) => Control::Radios(choices),
                 None => return Vec::new(),
             },
-            Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::TrustRules | Kind::GroupLinks => {
+            Kind::Text | Kind::Names | Kind::Allowed | Kind::Slaves | Kind::TrustRules | Kind::GroupLinks => {
                 Control::Lines
             }
             Kind::PoolSlaves => slaves::picker(visit).await,

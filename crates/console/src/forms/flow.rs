@@ -1,12 +1,13 @@
 //! What some forms do beyond sending their fields. A [`Draft`](super::Draft) asks its action's flow at each step.
 
 use quartermaster_api::response::Response;
-use quartermaster_types::api::Page;
+use quartermaster_types::api::{Page, UserGroup};
 use serde_json::Value;
 
+use super::actions::MEMBERS;
 use super::issuing::Purpose;
-use super::{Values, acceptance, password, preview, token};
-use crate::api::{Call, Result, body};
+use super::{Values, acceptance, edits, password, preview, token};
+use crate::api::{Call, Problem, Result, body};
 use crate::view::{Block, Input, Notice};
 use crate::visit::Visit;
 
@@ -27,6 +28,8 @@ pub(super) enum Flow {
     Settings,
     /// Accepts the drop that the preview has shown.
     Acceptance,
+    /// Edits the members of a user group, some of whom a provider may admit.
+    Members,
 }
 
 impl Flow {
@@ -77,6 +80,22 @@ impl Flow {
             Flow::License(_) => Call { url: call.url.with("shows_replaced", true), ..call },
             _ => call,
         }
+    }
+
+    /// Refuses an input that would not have its evident effect.
+    pub(super) fn check(self, values: &Values, dry_run: &Response) -> Result<()> {
+        if self != Flow::Members {
+            return Ok(());
+        }
+
+        let members = body::<UserGroup>(dry_run)?.members.unwrap_or_default();
+        let mut staying = edits::removed(&MEMBERS, values);
+        staying.retain(|name| members.iter().any(|member| member == name));
+        if staying.is_empty() {
+            return Ok(());
+        }
+        let message = format!("a link keeps these people in the group: {}", edits::abbreviated_list(&staying));
+        Err(Problem::bad_input(message).hint("remove them from the provider's group, edit the links, or disable them"))
     }
 
     /// Remembers what a preview shows, if the request depends on it.

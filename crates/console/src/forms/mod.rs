@@ -68,7 +68,7 @@ pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
 
     let mut notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
     if !warning.is_empty() {
-        notice = notice.more(preview::with_rounded_use(&visit.clock.localize(warning)));
+        notice = notice.more(preview::for_display(&visit.clock.localize(warning)));
     }
 
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };
@@ -88,10 +88,12 @@ pub(super) fn carried(head: &Head, values: &Values) -> Values {
     values.only(names.chain(files.chain([KEY, REASON, ETAG]).map(str::to_owned)))
 }
 
-/// Returns the error for a form that could not be read. If licenses are too large, it names the command that takes them.
-pub(super) fn explain_unread(head: &Head, problem: Problem) -> Problem {
-    let takes_licenses = requested_action(head).is_some_and(|(_, action)| action.takes_licenses());
-    if takes_licenses && problem.status == StatusCode::PAYLOAD_TOO_LARGE { upload::too_large() } else { problem }
+/// Returns the input of a form that could not be read, so that the form can show the error. If licenses are too large, that
+/// names the command that takes them.
+pub(super) fn unread(head: &Head, problem: Problem) -> Result<Values> {
+    let Some((_, action)) = requested_action(head) else { return Err(problem) };
+    let has_large_licenses = action.takes_licenses() && problem.status == StatusCode::PAYLOAD_TOO_LARGE;
+    Ok(Values::unread(if has_large_licenses { upload::too_large() } else { problem }))
 }
 
 /// Returns the screen and the action for a path of the form `/ui/do/ID`.
@@ -122,7 +124,12 @@ pub(super) async fn resume(visit: &Visit, values: Values) -> Result<Page> {
 }
 
 /// Performs a form's action, or shows the form again with its preview or error.
-pub(super) async fn submit(visit: &Visit, values: Values) -> Result<Response> {
+pub(super) async fn submit(visit: &Visit, mut values: Values) -> Result<Response> {
+    if let Some(problem) = values.problem.take() {
+        let draft = if values.is_empty() { Draft::open(visit).await? } else { Draft::new(visit, values).await? };
+        return Ok(visit.show(Ok(draft.page(Some(problem)).await)));
+    }
+
     let mut draft = Draft::new(visit, values).await?;
     let problem = match draft.send().await {
         Ok(Some(response)) => return Ok(response),

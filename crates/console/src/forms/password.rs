@@ -7,7 +7,7 @@ use quartermaster_api::login::check_password;
 use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_types::api::{Page, Token, TokenKind};
 
-use super::draft::KEY;
+use super::draft::{KEY, was_processed};
 use super::field::REPEATED;
 use super::{Values, edits};
 use crate::api::{Problem, Result};
@@ -17,6 +17,7 @@ use crate::visit::Visit;
 
 /// The field for the new password.
 pub(super) const NEW: &str = "password";
+pub(super) const END_TOKENS: &str = "end_tokens";
 /// The old password, when users set their own.
 const OLD: &str = "_old_password";
 
@@ -38,13 +39,27 @@ pub(super) fn generate(visit: &Visit, values: &mut Values) -> Option<String> {
     Some(password)
 }
 
+/// Completes a form for a dry run.
+pub(super) fn fill_in_any(values: &mut Values) {
+    let any = uuid::Uuid::new_v4().to_string();
+    values.set(NEW, &any);
+    values.set(REPEATED, any);
+    values.set(END_TOKENS, "false");
+}
+
 pub(super) fn old_input() -> Input {
     let old = Input::new(OLD, "Old password", Control::Line("password"));
     Input { autocomplete: "current-password", is_required: true, ..old }
 }
 
+/// Checks the old password, unless this very form has replaced it, as after a double click. The API then changes nothing.
 pub(super) async fn check_old(visit: &Visit, values: &Values) -> Result<()> {
-    check_own(visit, values.get(OLD), "the old password is incorrect").await
+    if was_processed(visit, values.get(KEY)).await {
+        return Ok(());
+    }
+
+    let result = check_own(visit, values.get(OLD), "the old password is incorrect").await;
+    if was_processed(visit, values.get(KEY)).await { Ok(()) } else { result }
 }
 
 /// Checks the user's own password, so that an unattended browser is not enough to take over the account. A wrong

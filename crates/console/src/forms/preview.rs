@@ -4,6 +4,7 @@
 
 use quartermaster_api::response::Response;
 use quartermaster_presentation::fields::name;
+use quartermaster_presentation::health::ACCEPT_EXPIRY;
 use quartermaster_types::api::{self as api, Change, DryRunChanges, DryRunReplay, ExpiringLicense, User, UserGroup};
 use quartermaster_types::quantity;
 use serde_json::Value;
@@ -73,14 +74,26 @@ pub(super) fn dry_run_url(visit: &Visit, action: &Action, url: Url) -> Url {
 }
 
 pub(super) fn consequences(warnings: &[String]) -> Option<Section> {
-    let mut texts = warnings.iter().map(|warning| with_rounded_use(warning));
+    let mut texts = warnings.iter().map(|warning| for_display(warning));
     let first = Notice::new(Tone::Warning, texts.next()?);
     Some(Section::new("Consequences").block(Block::Notice(texts.fold(first, Notice::more))))
 }
 
+/// Adapts the API's warnings to a reader who has buttons instead of a shell.
+pub(super) fn for_display(warnings: &str) -> String {
+    let offer = format!("run `{ACCEPT_EXPIRY} ");
+    let mut text = with_rounded_use(warnings);
+    while let Some((before, (_id, after))) =
+        text.split_once(&offer).and_then(|(one, rest)| Some((one, rest.split_once('`')?)))
+    {
+        text = format!("{before}press Accept expiry on its page{after}");
+    }
+    text.replace("run: quartermaster group activate", "under Installed, activate the group")
+}
+
 /// Rewrites the bytes in use in the API's warnings in a larger unit. They are rounded up, so that they still exceed the
 /// quota beside them.
-pub(super) fn with_rounded_use(warnings: &str) -> String {
+fn with_rounded_use(warnings: &str) -> String {
     let rounded = |part: &str| {
         let (text, bytes) = part.strip_suffix(BYTES_IN_USE)?.rsplit_once(' ')?;
         Some(format!("{text} {} in use", quantity::at_least(bytes.parse().ok()?)))

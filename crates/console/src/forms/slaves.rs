@@ -1,4 +1,4 @@
-//! Slave lists in forms. Each line is `label / GUID`, or just one of the two; a GUID never contains a slash.
+//! Slave lists in forms. Each line is `label / GUID`, or just one of the two.
 //!
 //! The API identifies a slave by its GUID, but people know it by its label, so forms show both and accept either. A
 //! line can also be a pattern such as `web-*`.
@@ -41,7 +41,7 @@ pub(super) fn lines(pool: &Pool) -> Vec<String> {
 
 /// Returns the GUID in a line.
 pub(super) fn id(line: &str) -> &str {
-    line.rsplit('/').next().unwrap_or_default().trim()
+    line.rsplit(" / ").next().unwrap_or_default().trim()
 }
 
 /// Returns checkboxes for the largest slaves of the pool that the form is about.
@@ -86,7 +86,7 @@ pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<
     let mut unknown = Vec::new();
     for new_line in new_lines {
         // A label may contain commas, so a line that names a single slave is not split.
-        let is_single = index.find(new_line)?.is_some() || new_line.contains('/');
+        let is_single = index.find(new_line)?.is_some() || new_line.contains(" / ");
         let names = if is_single { vec![new_line] } else { parts(new_line).collect() };
 
         for name in names {

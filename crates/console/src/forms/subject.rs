@@ -150,7 +150,9 @@ async fn pool(visit: &Visit) -> Result<SubjectState> {
 pub(super) async fn own_terms(visit: &Visit) -> Option<Value> {
     let url = item_url(visit, "licenses").ok()?;
     let license = visit.api.get::<License>(url).await.ok().filter(|license| license.owner == OWNER)?;
-    let expires = license.expires.map(|expires| expires.0.date_naive().to_string());
+    // A past date would be refused, so the form suggests a year from now.
+    let (now, year) = (visit.clock.now.0, chrono::Months::new(12));
+    let expires = license.expires.map(|end| if end.0 > now { end.0 } else { now + year }.date_naive().to_string());
     license.terms.iter().find_map(|term| match term {
         Term::Volume { quota_bytes, .. } => Some(json!({"quota": quantity::exact(*quota_bytes), "expires": expires})),
         Term::Seats { seats, count, .. } => Some(json!({"seats": format!("{seats}={count}"), "expires": expires})),

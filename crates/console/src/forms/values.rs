@@ -26,7 +26,11 @@ pub(super) struct File {
 
 /// Values by field name. Lines end with `\n`, and checkboxes with the same name get one line each.
 #[derive(Clone, Default)]
-pub(crate) struct Values(BTreeMap<String, String>);
+pub(crate) struct Values {
+    fields: BTreeMap<String, String>,
+    /// Why a part of the form could not be read.
+    pub(super) problem: Option<Problem>,
+}
 
 impl Values {
     /// Reads a multipart or URL-encoded body of at most `limit` bytes.
@@ -47,6 +51,10 @@ impl Values {
         Ok(values)
     }
 
+    pub(super) fn unread(problem: Problem) -> Values {
+        Values { problem: Some(problem), ..Values::default() }
+    }
+
     /// Parses a multipart body. An uploaded file replaces a text field with the same name.
     async fn multipart(body: Bytes, boundary: String) -> Result<Values> {
         let unreadable = |error: multer::Error| Problem::bad_input(format!("cannot read the form: {error}"));
@@ -57,7 +65,7 @@ impl Values {
 
         for _ in 0..=MAX_FIELDS {
             let Some(part) = parts.next_field().await.map_err(unreadable)? else {
-                values.0.extend(files.0.into_iter().filter(|(_, text)| !text.is_empty()));
+                values.fields.extend(files.fields.into_iter().filter(|(_, text)| !text.is_empty()));
                 if !uploads.is_empty() {
                     values.set(UPLOADS, json!(uploads).to_string());
                 }
@@ -67,7 +75,14 @@ impl Values {
             let name = part.name().unwrap_or_default().to_owned();
             let file_name = part.file_name().map(str::to_owned);
             let bytes = part.bytes().await.map_err(unreadable)?;
-            let text = text::decode_padded(&bytes).map_err(|error| Problem::bad_input(error.to_string()))?;
+            let text = match text::decode_padded(&bytes) {
+                Ok(text) => text,
+                Err(error) => {
+                    values.problem =
+                        Some(Problem::bad_input(format!("cannot read {}: {error}", file_name.unwrap_or(name))));
+                    continue;
+                }
+            };
             match file_name {
                 // If no file was chosen, a browser sends one without a name.
                 Some(file) if name == UPLOADS && !file.is_empty() => {
@@ -81,39 +96,40 @@ impl Values {
     }
 
     fn add(&mut self, name: String, value: &str) {
-        let text = self.0.entry(name).and_modify(|text| text.push('\n')).or_default();
+        let text = self.fields.entry(name).and_modify(|text| text.push('\n')).or_default();
         text.push_str(&with_line_feeds(value));
     }
 
     /// Returns a field's text, or an empty string if it is absent.
     pub(crate) fn get(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
+        self.fields.get(name).map_or("", String::as_str)
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
+        self.fields.contains_key(name)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.fields.is_empty()
     }
 
     pub(super) fn set(&mut self, name: &str, value: impl Into<String>) {
-        self.0.insert(name.to_owned(), value.into());
+        self.fields.insert(name.to_owned(), value.into());
     }
 
     /// Removes a field, and returns its text.
     pub(super) fn take(&mut self, name: &str) -> String {
-        self.0.remove(name).unwrap_or_default()
+        self.fields.remove(name).unwrap_or_default()
     }
 
     /// Returns a copy that has only the fields with these names.
     pub(super) fn only(&self, names: impl Iterator<Item = String>) -> Values {
-        Values(names.filter_map(|name| self.0.get(&name).map(|value| (name.clone(), value.clone()))).collect())
+        let fields = names.filter_map(|name| self.fields.get(&name).map(|value| (name.clone(), value.clone())));
+        Values { fields: fields.collect(), problem: None }
     }
 
     pub(crate) fn into_pairs(self) -> Vec<(String, String)> {
-        self.0.into_iter().collect()
+        self.fields.into_iter().collect()
     }
 }
 

@@ -59,12 +59,13 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
     }
 
     let query = query.to_ascii_lowercase();
-    let words = significant_words(&query);
+    let typed: Vec<&str> = query.split_whitespace().map(without_punctuation).filter(|word| !word.is_empty()).collect();
+    let words = significant_words(&typed);
     if words.is_empty() {
         return Ok(Results { summary: "Enter the words to search for.".to_owned(), hits: Vec::new() });
     }
 
-    let phrase = query.split_whitespace().collect::<Vec<_>>().join(" ");
+    let phrase = typed.join(" ");
     let mut matches = Vec::new();
     for article in articles.iter().filter(|article| article.part.is_some()) {
         let title = article.title.to_ascii_lowercase();
@@ -110,9 +111,14 @@ fn count(text: &str, word: &str) -> usize {
     text.match_indices(word).filter(|(at, _)| begins_word(*at)).count()
 }
 
-fn significant_words(query: &str) -> Vec<&str> {
-    let (fillers, others): (Vec<&str>, Vec<&str>) =
-        query.trim_end_matches('?').split_whitespace().partition(|word| FILLER_WORDS.contains(word));
+/// Removes quotes and the marks of a sentence. Those that begin an option or a path, as in `--wait` and `.netrc`, stay.
+fn without_punctuation(word: &str) -> &str {
+    let is_mark = |letter: char| "\"'`“”‘’„«»(),;:!?".contains(letter);
+    word.trim_start_matches(is_mark).trim_end_matches(|letter| is_mark(letter) || letter == '.')
+}
+
+fn significant_words<'a>(typed: &[&'a str]) -> Vec<&'a str> {
+    let (fillers, others): (Vec<&str>, Vec<&str>) = typed.iter().partition(|word| FILLER_WORDS.contains(word));
     if others.is_empty() { fillers } else { others }
 }
 

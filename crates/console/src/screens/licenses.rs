@@ -150,6 +150,10 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         ActionId::RemoveLicense,
         ActionId::RevokeLicense,
     ];
+    if license.key.is_none() {
+        // A built-in license has no document.
+        actions.retain(|id| ![ActionId::LicenseText, ActionId::RevokeLicense].contains(id));
+    }
     if license.expires.is_some() {
         actions.insert(
             2,

@@ -133,10 +133,12 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
 fn rules_section(visit: &Visit, seats: &SeatType) -> Section {
     let values = json!(seats.rules);
     let names_others = |rule: &str| [name!(SeatRules.allow), name!(SeatRules.deny)].contains(&rule);
-    let rules = SEAT_RULES
-        .iter()
-        .filter(|rule| visit.may(Right::View) || !names_others(rule.name))
-        .map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &values[rule.name])));
+    let rules = SEAT_RULES.iter().filter(|rule| visit.may(Right::View) || !names_others(rule.name)).map(|rule| {
+        match &values[rule.name] {
+            allowed if rule.name == name!(SeatRules.allow) => (rule.label, Cell::names(rule.text(allowed).lines())),
+            value => (rule.label, Cell::field(&visit.clock, rule.name, value)),
+        }
+    });
     Section::new("Limits")
         .half()
         .links(visit.actions(&[ActionId::LimitSeats], &seats.product))

@@ -354,7 +354,10 @@ async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Secti
 
     let heads = [head_and_title(by).0, "A week earlier", "That day", "Change"];
     section
-        .block(Table::sorted(&heads, rows, &visit.sorting("changes", "")).or("There is nothing to compare yet."))
+        .block(
+            Table::sorted(&heads, rows, &visit.sorting("changes", ""))
+                .or("These days do not differ, or one of them has no data."),
+        )
         .blocks(unadjusted_note(&changes.unadjusted_days).map(Block::text))
 }
 

@@ -7,7 +7,7 @@ use crate::api::Problem;
 use crate::url::Url;
 
 /// The errors whose hints are omitted, because they refer to API routes.
-const FOR_PROGRAMMERS: [&str; 4] = ["bad_body", "membership", "unauthenticated", "unknown_path"];
+const FOR_PROGRAMMERS: [&str; 5] = ["bad_body", "bad_query", "membership", "unauthenticated", "unknown_path"];
 
 #[derive(Template)]
 #[template(path = "notice.html")]

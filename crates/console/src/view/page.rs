@@ -126,6 +126,7 @@ pub(crate) struct Frame<'a> {
     /// Names and URLs of the other nodes, offered if this one stops responding.
     pub(crate) others: Vec<(&'a str, &'a str)>,
     pub(crate) takes_writes: bool,
+    pub(crate) can_look_back: bool,
     pub(crate) attention: Option<Summary>,
     pub(crate) data_time: String,
     pub(crate) navigation: Vec<ScreenGroup>,

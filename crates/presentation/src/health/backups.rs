@@ -78,7 +78,7 @@ fn old(cluster: &Cluster) -> Option<Finding<'_>> {
 }
 
 fn missing(cluster: &Cluster) -> Option<Finding<'_>> {
-    let words = || ("no backup has been created yet".to_owned(), create_one());
+    let words = || ("no backup has been verified yet".to_owned(), create_one());
     cluster.backups.as_ref()?.last_good.is_none().then(|| fact(kinds::NO_BACKUP).worded(words))
 }
 

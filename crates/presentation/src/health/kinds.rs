@@ -299,7 +299,7 @@ kinds! {
             "Usage records were dropped early because a disk was nearly full");
         SHORT_PAST = Kind::new("short_past", NOTE,
             "A node keeps fewer days of history than configured, because of the size limit");
-        NO_BACKUP = Kind::new("no_backup", WARNING, "No backup has been created yet")
+        NO_BACKUP = Kind::new("no_backup", WARNING, "No backup has been verified yet")
             .alerts(&["BackupTooOld"]);
         BACKUP_OLD = Kind::new("backup_old", WARNING, "The last verified backup is too old")
             .alerts(&["BackupTooOld"]);

@@ -388,7 +388,7 @@ async fn a_reservation_for_an_unknown_name_has_to_be_confirmed() {
     let form = desk.get("/ui/do/reserve-seats?name=review").await;
 
     let preview = desk.send(&form, &[("for", "user:amdin"), ("seats", "1")]).await;
-    preview.is(200, "There is no user amdin.");
+    preview.is(200, "User amdin does not exist");
     assert_eq!(desk.read("seats/review").await["reservations"], json!([]));
 
     desk.send(&preview, &[]).await.is(303, "");
@@ -452,4 +452,75 @@ async fn a_drop_that_has_changed_since_its_preview_is_shown_again() {
         desk.send(&again, &[]).await.is(303, "");
         assert!(warned().await.is_null());
     }
+}
+
+#[tokio::test]
+async fn a_form_has_a_preview_if_its_dry_run_has_something_to_say() {
+    let desk = Desk::new().await;
+    desk.api("POST", "users", json!({"name": "ann", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    desk.api("POST", "users", json!({"name": "gone", "password": PASSWORD})).await;
+    desk.api("PATCH", "users/gone", json!({"disabled": true})).await;
+    desk.api("PUT", "user-groups/lab", json!({"roles": [], "members": ["ann"]})).await;
+    desk.api("POST", "tokens", json!({"user": "ann"})).await;
+    desk.cluster.ask_as("ann", "POST", "/api/v1/sessions", &json!({"queue": true}).to_string()).await;
+
+    let forms: [(&str, Pairs, &str); 9] = [
+        ("edit-user?name=ann", &[("disabled", "true")], "This change ends 1 queue position"),
+        ("limit-seats?name=review", &[("deny", "user:ann")], "This change ends 1 waiting job"),
+        ("limit-seats?name=review", &[("allow", "group:labb")], "User group labb does not exist"),
+        ("limit-seats?name=review", &[("allow", "nobody")], "removed everybody"),
+        ("reserve-seats?name=review", &[("for", "user:anne"), ("seats", "1")], "User anne does not exist"),
+        ("create-token", &[("user", "gone")], "User gone is disabled"),
+        ("delete-user?name=ann", &[], "1 waiting job and 1 API token"),
+        ("set-password?name=ann", &[], "This change ends 1 queue position"),
+        ("return-seat?name=1", &[], "This change ends 1 seat"),
+    ];
+    let records = || desk.cluster.in_memory.view().state.heads.seq;
+    for (form, typed, text) in forms {
+        let before = records();
+        let opened = desk.get(&format!("/ui/do/{form}")).await;
+        if typed.is_empty() { opened } else { desk.send(&opened, typed).await }.is(200, text);
+        assert_eq!(records(), before, "{form}");
+    }
+
+    let harmless = desk.get("/ui/do/limit-seats?name=review").await;
+    desk.send(&harmless, &[("per_user", "5")]).await.is(303, "");
+}
+
+#[tokio::test]
+async fn nobody_and_everybody_can_be_chosen_and_told_apart() {
+    let desk = Desk::new().await;
+    for (word, stored) in [("nobody", json!([])), ("everybody", json!(null))] {
+        desk.act("limit-seats?name=review", &[("allow", word)]).await;
+        assert_eq!(desk.read("seats/review").await["rules"]["allow"], stored);
+        desk.get("/ui/seat-type?name=review").await.is(200, &format!("<bdi>{word}</bdi>"));
+    }
+    let form = desk.get("/ui/do/limit-seats?name=review").await;
+    for text in ["", "everybody\nuser:admin"] {
+        desk.send(&form, &[("allow", text)]).await.is(400, "enter either everybody");
+    }
+}
+
+#[tokio::test]
+async fn a_new_password_can_be_sent_twice() {
+    let mut desk = Desk::new().await;
+    let own = desk.get("/ui/do/set-password?name=admin").await;
+    let typed = [("_old_password", PASSWORD), ("password", "a new password"), ("_repeated", "a new password")];
+    for _click in 0..2 {
+        desk.send(&own, &typed).await.is(303, "");
+    }
+    desk.send(&desk.get("/ui/do/set-password?name=admin").await, &typed).await.is(400, "old password is incorrect");
+
+    let created = desk.send(&desk.get("/ui/do/create-user").await, &[("name", "ann")]).await;
+    let one_time = super::between(&created.text, "class=\"secret\">", "<").next().unwrap().to_owned();
+    desk.cookie.clear();
+    let second = desk.send(&desk.get("/ui/").await, &[("_user", "ann"), ("_password", &one_time)]).await;
+    second.is(200, "notice info");
+    let typed =
+        [("_password", one_time.as_str()), ("_new_password", "her own password"), ("_repeated", "her own password")];
+    for _click in 0..2 {
+        desk.send(&second, &typed).await.is(303, "");
+    }
+    let guess = [typed[0], ("_new_password", "somebody's guess"), ("_repeated", "somebody's guess")];
+    desk.send(&second, &guess).await.is(401, "value=\"ann\"");
 }

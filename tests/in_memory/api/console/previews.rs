@@ -101,7 +101,7 @@ async fn a_preview_says_that_nothing_is_saved_and_collapses_its_input() {
         ("edit-settings", &[("backup_keep", "1")], "Excess backups are deleted"),
         ("edit-user-group?name=g", &[("members", "admin")], "added admin"),
         ("cancel-waiting?name=review", &[("user", "admin")], "to admin"),
-        ("reserve-seats?name=review", &[("for", "user:amdin"), ("seats", "1")], "There is no user amdin."),
+        ("reserve-seats?name=review", &[("for", "user:amdin"), ("seats", "1")], "User amdin does not exist"),
     ];
     for (action, typed, shown) in forms {
         assert!(!desk.get(&format!("/ui/do/{action}")).await.text.contains(NOT_SAVED), "{action}");

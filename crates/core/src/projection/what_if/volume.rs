@@ -41,6 +41,9 @@ pub struct OverDay {
 pub struct VolumeReplay {
     /// The pools and stacks whose quota or use the change affects, with their days in order.
     pub meters: BTreeMap<Meter, Vec<OverDay>>,
+    /// For each of those, on how many days it would have been over its quota without the change. That can differ from what
+    /// happened, because quotas and slaves may have changed since.
+    pub days_over_unchanged: BTreeMap<Meter, usize>,
     /// The additional bytes that would not have been in any pool.
     pub unpooled_bytes: u64,
     /// Days whose bytes are not known by slave. These stay in the pool that they were counted in, or in a later pool
@@ -53,6 +56,8 @@ struct ReplayedDay {
     actually_over: BTreeSet<Meter>,
     /// The bytes after the change, in the order of [`Counter::meters`].
     bytes: Vec<u64>,
+    /// The same without the change.
+    old_bytes: Vec<u64>,
 }
 
 /// Replays the days from `from` to today.
@@ -88,17 +93,25 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> V
         }
         changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
         replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
-        days.push(ReplayedDay { day, actually_over: over_on(before, day, &totals), bytes: new.bytes });
+        days.push(ReplayedDay {
+            day,
+            actually_over: over_on(before, day, &totals),
+            bytes: new.bytes,
+            old_bytes: old.bytes,
+        });
     }
 
     for index in changed {
         let meter = meters[index];
-        let over = days.iter().filter_map(|ReplayedDay { day, actually_over, bytes }| {
+        let over = days.iter().filter_map(|ReplayedDay { day, actually_over, bytes, .. }| {
             let used = DayUse { used_bytes: bytes[index], quota_bytes: quotas[meter] };
             let was_over = actually_over.contains(meter);
             (was_over || used.is_over()).then_some(OverDay { day: *day, used, was_over })
         });
         replayed.meters.insert(meter.clone(), over.collect());
+
+        let was_over = |day: &&ReplayedDay| old_quotas.get(meter).is_some_and(|quota| day.old_bytes[index] > *quota);
+        replayed.days_over_unchanged.insert(meter.clone(), days.iter().filter(was_over).count());
     }
     replayed
 }

@@ -364,8 +364,12 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let ttl_ms = request.ttl_ms.unwrap_or(default_ttl_ms);
     let kind = if request.restricted || is_person { TokenKind::Restricted } else { TokenKind::Api };
 
+    let is_disabled = call.view().state.accounts.users.get(&user).is_some_and(|user| user.disabled);
+    let warning = is_disabled.then(|| format!("user {user} is disabled, so the token does not work"));
+
     let token_request = TokenRequest { user, kind, label, ttl_ms };
     let (token, created) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
     let reply = schema::TokenAnswer { token, facts: self::token(&created, None) };
-    Ok(Response::json(StatusCode::CREATED, &reply).with("cache-control", "no-store"))
+    let response = Response::json(StatusCode::CREATED, &reply).with("cache-control", "no-store");
+    Ok(warning.iter().fold(response, |response, text| response.with_warning(text)))
 }

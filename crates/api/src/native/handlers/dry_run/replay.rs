@@ -126,7 +126,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
             Meter::Pool(name) => ("pool", name, volume::violation(after, name, over)),
         };
         let days_over = over.iter().filter(|day| day.used.is_over()).count();
-        let days_over_before = over.iter().filter(|day| day.was_over).count();
+        let days_over_before = replayed.days_over_unchanged[meter];
         let comparison = if days_over == days_over_before {
             "as before".to_owned()
         } else {

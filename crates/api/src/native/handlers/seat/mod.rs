@@ -7,13 +7,13 @@ pub(crate) mod session;
 pub(crate) mod sharing;
 pub(super) mod wait;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::seat::history::SeatDay;
-use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
+use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal, SeatRules};
 use quartermaster_core::domain::seat::{SeatCommand, proofs, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
@@ -34,6 +34,9 @@ use crate::condition::etag;
 use crate::native::schema;
 use crate::native::views::seat::{shown_limits, shown_order};
 use crate::response::Response;
+
+/// Maximum number of warnings about names that do not exist, so that the headers of a response stay small.
+const MAX_UNKNOWN_NAMES: usize = 10;
 
 /// The default number of days of history: one month.
 const DEFAULT_DAYS: u32 = 31;
@@ -152,19 +155,38 @@ pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
         borrow_ms: request.borrow_ms,
     };
 
+    let before = call.view().state.seats.rules.get(name.as_str()).map(|rules| named(rules)).unwrap_or_default();
     let order = sharing::requested_order(request.order)?;
     let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes), order };
     let reply = call.submit(Command::Seat(command), &body).await?;
-    one(&reply.view.state, &name)
+    let state = &reply.view.state;
+    let after = state.seats.rules.get(name.as_str()).map(|rules| named(rules)).unwrap_or_default();
+    Ok(warn_of_unknown(one(state, &name)?, state, after.difference(&before)))
+}
+
+/// Returns the users and groups that seat rules name.
+fn named(rules: &SeatRules) -> BTreeSet<Principal> {
+    rules.allow.iter().flatten().chain(&rules.deny).chain(rules.priorities.keys()).cloned().collect()
+}
+
+/// Warns of users and groups that do not exist. Rules may name them in advance, but a typo would shut people out.
+fn warn_of_unknown<'a>(response: Response, state: &State, named: impl IntoIterator<Item = &'a Principal>) -> Response {
+    let unknown = named.into_iter().filter_map(|principal| match principal {
+        Principal::User(name) => (!state.accounts.users.contains_key(name)).then_some(("user", name)),
+        Principal::Group(name) => state.accounts.user_groups.get(name).is_none().then_some(("user group", name)),
+    });
+    let warn = |response: Response, (noun, name)| response.with_warning(&format!("{noun} {name} does not exist"));
+    unknown.take(MAX_UNKNOWN_NAMES).fold(response, warn)
 }
 
 pub(in crate::native) async fn reserve(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewReservation>().await?;
     let seat_type = call.path_param(0).into();
     let principal = principal(call.path_param(1))?;
-    let command = SeatCommand::Reserve { seat_type, principal, seats: request.seats };
+    let command = SeatCommand::Reserve { seat_type, principal: principal.clone(), seats: request.seats };
     let reply = call.submit(Command::Seat(command), &body).await?;
-    one(&reply.view.state, call.path_param(0))
+    let state = &reply.view.state;
+    Ok(warn_of_unknown(one(state, call.path_param(0))?, state, (request.seats > 0).then_some(&principal)))
 }
 
 /// Lists a type's queue in order. The cursor is the number of entries up to the last one that was returned.

@@ -29,9 +29,10 @@ const MAX_OUTSIDE_WAIT_DAYS: u32 = 7;
 pub(in crate::native) async fn limit(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewSeatLimit>().await?;
     let seat_type = call.path_param(0).into();
-    let command = SeatCommand::Limit { seat_type, principal: principal(call.path_param(1))?, tokens: request.tokens };
-    let reply = call.submit(Command::Seat(command), &body).await?;
-    one(&reply.view.state, call.path_param(0))
+    let principal = principal(call.path_param(1))?;
+    let command = SeatCommand::Limit { seat_type, principal: principal.clone(), tokens: request.tokens };
+    let state = call.submit(Command::Seat(command), &body).await?.view.state;
+    Ok(super::warn_of_unknown(one(&state, call.path_param(0))?, &state, (request.tokens > 0).then_some(&principal)))
 }
 
 /// Removes the waiting jobs of the user in the path from one type's queue, or from all queues if the body names no
