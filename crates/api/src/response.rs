@@ -68,12 +68,6 @@ impl Response {
         let mut json = Vec::with_capacity(INITIAL_BYTES);
         serde_json::to_writer(&mut json, value).expect("plain values are always JSON");
         json.push(b'\n');
-        Response::written(status, json)
-    }
-
-    /// Creates a response from JSON that is already serialized.
-    #[must_use]
-    pub fn written(status: StatusCode, json: impl Into<Bytes>) -> Response {
         Response::of(status, "application/json", json)
     }
 

@@ -414,12 +414,12 @@ class Day:
 
     def see_consequences(self) -> None:
         """is told what a change ends, chooses nobody, and uploads the wrong file"""
-        self.open("do/edit-user?name=reviewer-1")
+        self.open("do/edit-user?name=reviewer-3")
         self.browser.fill({"Disabled": ""})
         self.browser.press("Save")
         self.browser.sees("This change ends 1 seat")
         self.inspect("disable-user")
-        self.open("do/set-password?name=reviewer-1")
+        self.open("do/set-password?name=reviewer-3")
         self.browser.sees("This change ends 1 seat")
         self.inspect("set-password")
 

@@ -4,7 +4,6 @@
 mod as_of;
 mod errors;
 mod explain;
-mod fast_json;
 mod handlers;
 pub mod journal_view;
 pub mod openapi;

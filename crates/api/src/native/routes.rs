@@ -381,14 +381,14 @@ pub static ROUTES: &[Route] = &[
         .query(&[PLAIN]),
     async_route("POST", "/api/v1/usage", REPORT_USAGE, |call| Box::pin(usage::report(call)))
         .operation("reportUsage", "Report usage as a single report, a batch, or a stream (application/x-ndjson)").stale_view()
-        .request(one_or_lines::<schema::UsageRequest>())
+        .request(one_or_lines::<schema::UsageRequest<'_>>())
         .response(one_or_lines::<schema::UsageAnswer>())
         .statuses(&[StatusCode::OK, StatusCode::UNPROCESSABLE_ENTITY])
         .quick()
         .long(),
     async_route("POST", "/api/v1/usage/late", REPORT_USAGE, |call| Box::pin(usage::late::report(call)))
         .operation("reportLateUsage", "Report a backlog of usage that may reach into days that are final")
-        .request(one::<schema::Backlog>())
+        .request(one::<schema::Backlog<'_>>())
         .response(one::<schema::UsageAnswer>()),
     async_route("POST", "/api/v1/headroom", REPORT_USAGE, |call| Box::pin(headroom::get(call)))
         .operation("getHeadroom", "Show the pools that your slaves are counted in, with today's usage and quotas")

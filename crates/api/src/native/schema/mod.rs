@@ -1,15 +1,13 @@
 //! The bodies of `/api/v1`. Most are re-exported from `quartermaster_types::api`. The ones defined here are on hot
-//! paths, and use interned or borrowed strings to avoid allocations.
+//! paths, and use shared or borrowed strings to avoid allocations.
 
 mod pool;
 mod usage;
 
 pub use pool::*;
-use quartermaster_core::codec;
-use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::time::Moment;
 pub use quartermaster_types::api::*;
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
 pub use usage::*;
 
 use crate::error::BadRequest;
@@ -19,19 +17,31 @@ use crate::request::NOT_TEXT;
 ///
 /// # Errors
 /// Fails if the body is not JSON, is nested too deeply, or does not fit the type.
-pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
+pub fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, BadRequest> {
     crate::request::check_depth(body)?;
+    read_bounded(body)
+}
+
+/// Like [`read`], for a type that has no recursive parts and rejects unknown fields. Its nesting is bounded, which saves
+/// a pass over the body.
+///
+/// # Errors
+/// Fails if the body is not JSON, or does not fit the type.
+pub fn read_bounded<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, BadRequest> {
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     if body.trim_ascii_start().starts_with(b"[") {
         // Otherwise serde would accept an array as an object whose fields are all optional.
         return Err(BadRequest::BadBody { what: "expected a JSON object, found an array".to_owned() });
     }
 
-    serde_json::from_slice(body).map_err(|error| {
+    // Checking the encoding once is faster than letting serde check each string.
+    let not_text = || BadRequest::BadBody { what: NOT_TEXT.to_owned() };
+    let text = std::str::from_utf8(body).map_err(|_invalid| not_text())?;
+    serde_json::from_str(text).map_err(|error| {
         let what = match error.classify() {
             serde_json::error::Category::Eof if body.is_empty() => "a JSON body is required".to_owned(),
             // A wrong encoding explains the failure better than serde's error does.
-            _ if quartermaster_types::text::decode(body).is_err() => NOT_TEXT.to_owned(),
+            _ if quartermaster_types::text::decode(body).is_err() => return not_text(),
             _ => error.to_string(),
         };
         BadRequest::BadBody { what }
@@ -50,28 +60,6 @@ pub struct TimeError(String);
 pub fn moment(text: &str) -> Result<Moment, TimeError> {
     let time = Timestamp::parse_lenient(text).map_err(|_reason| TimeError(text.to_owned()))?;
     Ok(Moment(time.millis()))
-}
-
-/// Text that is interned while it is read. Usually, an earlier request had the same text.
-#[derive(Debug, Clone, Default)]
-pub struct InternedText(pub Name);
-
-impl<'de> serde::Deserialize<'de> for InternedText {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<InternedText, D::Error> {
-        struct Text;
-        impl serde::de::Visitor<'_> for Text {
-            type Value = InternedText;
-
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("text")
-            }
-
-            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<InternedText, E> {
-                Ok(InternedText(codec::intern::interned(text)))
-            }
-        }
-        deserializer.deserialize_str(Text)
-    }
 }
 
 #[cfg(test)]

@@ -1,35 +1,42 @@
 //! Usage reports, and a form of their results that is cheap to serialize.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use quartermaster_types::whole_number;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::InternedText;
+/// A string that is borrowed from the body, unless it has escapes. A plain `Cow` in an `Option` would always be copied.
+#[derive(Debug, Deserialize)]
+#[serde(transparent)]
+pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
 
 /// A batch of usage reports.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Reports {
+pub struct Reports<'a> {
     /// The reports, which are applied in this order.
-    pub reports: Vec<Report>,
+    #[serde(borrow)]
+    pub reports: Vec<Report<'a>>,
 }
 
 /// The body of `POST /usage/late`.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Backlog {
+pub struct Backlog<'a> {
     /// The reports, which are applied in this order.
-    pub reports: Vec<BacklogReport>,
+    #[serde(borrow)]
+    pub reports: Vec<BacklogReport<'a>>,
 }
 
 /// A report that is counted even if its day is already final.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct BacklogReport {
+pub struct BacklogReport<'a> {
     /// The report. For a final day, it must have a `sequence`.
-    pub report: Report,
+    #[serde(borrow)]
+    pub report: Report<'a>,
     /// A value of `late_usage.unsent_at` from `POST /headroom` that was received before the report was first sent.
     pub unsent_at: Option<super::Timestamp>,
 }
@@ -38,37 +45,40 @@ pub struct BacklogReport {
 #[derive(Deserialize, ToSchema)]
 #[serde(untagged)]
 #[schema(example = json!({"slave": "8C1A…", "sequence": 17, "rows": [{"bytes": 123, "sourcetype": "syslog"}]}))]
-pub enum UsageRequest {
+pub enum UsageRequest<'a> {
     /// A single report.
-    One(Report),
+    #[serde(borrow)]
+    One(Report<'a>),
     /// A batch of reports.
-    Many(Reports),
+    Many(Reports<'a>),
 }
 
 /// A usage report. It must have a `sequence` or a `report_id`, so that a retry is not counted twice.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Report {
+pub struct Report<'a> {
     /// The GUID of the slave that the usage belongs to.
     #[schema(value_type = String)]
-    pub slave: InternedText,
+    #[serde(borrow)]
+    pub slave: Text<'a>,
     /// The report's sequence number, which increases with each report of an epoch.
     #[serde(default, deserialize_with = "whole_number::optional")]
     pub sequence: Option<u64>,
     /// Identifies a series of sequence numbers. A slave starts a new epoch if it loses track of its last number.
     #[schema(value_type = Option<String>)]
-    pub epoch: Option<InternedText>,
+    pub epoch: Option<Text<'a>>,
     /// A unique id that the slave has chosen for the report.
     #[schema(value_type = Option<String>)]
-    pub report_id: Option<InternedText>,
+    pub report_id: Option<Text<'a>>,
     /// The pool that the slave asks to be counted in.
     #[schema(value_type = Option<String>)]
-    pub pool: Option<InternedText>,
+    pub pool: Option<Text<'a>>,
     /// The time of the usage, in RFC 3339 format. Defaults to the current time.
-    pub time: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub time: Option<Text<'a>>,
     /// The volume used, broken down by sourcetype, host, source and index.
     #[serde(default)]
-    pub rows: Vec<Row>,
+    pub rows: Vec<Row<'a>>,
     /// Current levels by name, such as `{"ram_shards": 3}`.
     #[serde(default, deserialize_with = "whole_number::by_name")]
     pub levels: Option<BTreeMap<String, u64>>,
@@ -77,22 +87,23 @@ pub struct Report {
 /// The volume used for one combination of sourcetype, host, source and index.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Row {
+pub struct Row<'a> {
     /// The number of bytes.
     #[serde(deserialize_with = "whole_number::required")]
     pub bytes: u64,
     /// The type of the data, such as `syslog`.
     #[schema(value_type = Option<String>)]
-    pub sourcetype: Option<InternedText>,
+    #[serde(borrow)]
+    pub sourcetype: Option<Text<'a>>,
     /// The host that produced the data.
     #[schema(value_type = Option<String>)]
-    pub host: Option<InternedText>,
+    pub host: Option<Text<'a>>,
     /// The file or input that the data was read from.
     #[schema(value_type = Option<String>)]
-    pub source: Option<InternedText>,
+    pub source: Option<Text<'a>>,
     /// The index that the data was written to.
     #[schema(value_type = Option<String>)]
-    pub index: Option<InternedText>,
+    pub index: Option<Text<'a>>,
 }
 
 /// The response to a usage report or a batch of reports.

@@ -25,7 +25,6 @@ use super::{Call, Result, done, missing};
 use crate::auth::AuthError;
 use crate::condition::quoted;
 use crate::error::BadRequest;
-use crate::native::fast_json::write;
 use crate::native::schema;
 use crate::native::views::PLAIN;
 use crate::response::Response;
@@ -73,7 +72,7 @@ fn one(state: &State, id: &str) -> Result {
 
 fn respond(state: &State, view: SlaveView<'_>) -> Response {
     let etag = view.slave.version(state).map(quoted);
-    write::slave_reply(&slave(state, view)).with_etag(etag.as_ref())
+    Response::ok(&slave(state, view)).with_etag(etag.as_ref())
 }
 
 /// Returns a slave's label, unless that is its GUID.

@@ -9,7 +9,7 @@ use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::accounting::late_usage::{self, CountedUsage};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::pool::PoolUid;
-use quartermaster_core::domain::slave::MAX_REPORTS_PER_INTENT;
+use quartermaster_core::domain::slave::{MAX_REPORTS_PER_INTENT, Report};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, result_of};
@@ -39,8 +39,8 @@ const COMPARED_DAYS: u32 = 31;
 pub(in crate::native) const CORRECT_BILLS: &str = "correct any bill that you have already sent for these days";
 
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
-    let (request, body) = call.json::<schema::Backlog>().await?;
-    let reports = with_license_days(&call.view().state, request)?;
+    let body = call.body.read(&call.head, call.cx.limits.body_bytes).await?;
+    let reports = with_license_days(&call.view().state, schema::read_bounded(&body)?)?;
     let is_from_agent = call.head.header(NODES) == Some(FROM_AGENT);
     let response = {
         let reply = call.submit(Command::ReportLateUsage { reports, is_from_agent }, &body).await?;
@@ -54,7 +54,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     with_agent_headers(call, response, Consistency::Stale).await
 }
 
-fn with_license_days(state: &State, request: schema::Backlog) -> Result<Vec<BacklogReport>> {
+fn with_license_days(state: &State, request: schema::Backlog<'_>) -> Result<Vec<BacklogReport>> {
     if !(1..=MAX_REPORTS_PER_INTENT).contains(&request.reports.len()) {
         return Err(bad_body(format!("a request must have between 1 and {MAX_REPORTS_PER_INTENT} reports")));
     }
@@ -62,7 +62,7 @@ fn with_license_days(state: &State, request: schema::Backlog) -> Result<Vec<Back
     let zone = Zone::named(&state.settings.zone);
     let mut reports = Vec::new();
     for sent in request.reports {
-        let report = translate(sent.report)?;
+        let report = Report::from(&translate(&sent.report)?);
         let day = day_of(Date(zone.local(report.time.unwrap_or(state.now).into()).date()));
         reports.push(BacklogReport { report, day, unsent_at: sent.unsent_at.map(|at| Moment(at.millis())) });
     }

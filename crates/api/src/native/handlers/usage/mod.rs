@@ -14,20 +14,18 @@ use std::collections::BTreeMap;
 use std::mem::discriminant;
 
 use hyper::StatusCode;
+use quartermaster_core::codec::dictionary::CodedText;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::warning::{self, FeatureStatus, Features};
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::slave::{
-    Level, MAX_REPORTS_PER_INTENT, MAX_ROWS_PER_REPORT, Report, ReportStatus, Row,
-};
+use quartermaster_core::domain::slave::{MAX_REPORTS_PER_INTENT, MAX_ROWS_PER_REPORT, ReportStatus};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::batch::ReportBatch;
-use quartermaster_core::domain::usage::report::CountedReport;
+use quartermaster_core::domain::usage::report::{CountedReport, ReportRef, RowRef};
 use quartermaster_replica::Consistency;
 
 use super::{Call, Result, bad_body};
 use crate::discovery::{CLUSTER, NODES, node_urls};
-use crate::native::fast_json::{read, write};
 use crate::native::schema;
 use crate::native::schema::moment;
 use crate::native::views::pool::pool_name;
@@ -63,7 +61,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         let is_refused = matches!(&*results, [result] if result.reason.is_some()) && !is_batch(&body);
         let status = if is_refused { StatusCode::UNPROCESSABLE_ENTITY } else { StatusCode::OK };
         let answer = schema::UsageAnswer { results, next_report_in_ms: next.unwrap_or(interval_ms) };
-        Response { status, ..write::usage_reply(&answer) }
+        Response::json(status, &answer)
     })
     .await?;
 
@@ -106,64 +104,58 @@ fn is_ndjson(content_type: &str) -> bool {
 /// The prefix of a batch, ignoring whitespace. `reports` is the only field of a batch, so it always comes first.
 const BATCH_PREFIX: &[u8] = b"{\"reports\"";
 
-/// Parses a single report or a batch. The fast parser handles the common form; anything else falls back to serde, which
-/// also produces the error messages.
-fn parse(body: &[u8]) -> Result<ReportBatch> {
-    if let Some(reports) = read::reports(body) {
-        return Ok(reports);
-    }
-    parse_with_serde(body).map(ReportBatch::from)
-}
-
 fn is_batch(body: &[u8]) -> bool {
     let mut bare = body.iter().filter(|byte| !byte.is_ascii_whitespace());
     BATCH_PREFIX.iter().all(|expected| bare.next() == Some(expected))
 }
 
-fn parse_with_serde(body: &[u8]) -> Result<Vec<Report>> {
-    let reports =
-        if is_batch(body) { schema::read::<schema::Reports>(body)?.reports } else { vec![schema::read(body)?] };
+/// Parses a single report or a batch.
+fn parse(body: &[u8]) -> Result<ReportBatch> {
+    if is_batch(body) {
+        encode(&schema::read_bounded::<schema::Reports<'_>>(body)?.reports)
+    } else {
+        encode(&[schema::read_bounded(body)?])
+    }
+}
 
+fn encode(reports: &[schema::Report<'_>]) -> Result<ReportBatch> {
     if reports.len() > MAX_REPORTS_PER_INTENT {
         return Err(bad_body(format!(
             "a request can have at most {MAX_REPORTS_PER_INTENT} reports; stream larger batches as application/x-ndjson"
         )));
     }
-    reports.into_iter().map(translate).collect()
+
+    let mut batch = ReportBatch::default();
+    let mut writer = batch.write(reports.len());
+    for report in reports {
+        writer.put(&translate(report)?);
+    }
+    Ok(batch)
 }
 
-pub(super) fn translate(report: schema::Report) -> Result<Report> {
+fn translate<'a>(report: &'a schema::Report<'_>) -> Result<ReportRef<'a>> {
     if report.rows.len() > MAX_ROWS_PER_REPORT {
         return Err(bad_body(format!("a report can have at most {MAX_ROWS_PER_REPORT} rows")));
     }
 
-    let time =
-        report.time.as_deref().map(moment).transpose().map_err(|error| bad_body(format!("invalid time: {error}")))?;
-    let text = |text: Option<schema::InternedText>| text.unwrap_or_default().0;
-    Ok(Report {
-        slave: report.slave.0,
+    let time = report.time.as_ref().map(|time| moment(&time.0)).transpose();
+    let text = |text: &'a Option<schema::Text<'_>>| CodedText::from(text.as_ref().map_or("", |text| &text.0));
+    let row = |row: &'a schema::Row<'_>| RowRef {
+        bytes: row.bytes,
+        sourcetype: text(&row.sourcetype),
+        host: text(&row.host),
+        source: text(&row.source),
+        index: text(&row.index),
+    };
+    Ok(ReportRef {
+        slave: &report.slave.0,
         sequence: report.sequence,
-        epoch: text(report.epoch),
-        report_id: text(report.report_id),
-        pool: text(report.pool),
-        time,
-        rows: report
-            .rows
-            .into_iter()
-            .map(|row| Row {
-                bytes: row.bytes,
-                sourcetype: text(row.sourcetype),
-                host: text(row.host),
-                source: text(row.source),
-                index: text(row.index),
-            })
-            .collect(),
-        levels: report
-            .levels
-            .unwrap_or_default()
-            .into_iter()
-            .map(|(name, value)| Level { name: name.into(), value })
-            .collect(),
+        epoch: text(&report.epoch),
+        report_id: text(&report.report_id),
+        pool: text(&report.pool),
+        time: time.map_err(|error| bad_body(format!("invalid time: {error}")))?,
+        rows: report.rows.iter().map(row).collect(),
+        levels: report.levels.iter().flatten().map(|(name, value)| (name.as_str().into(), *value)).collect(),
     })
 }
 
@@ -293,112 +285,29 @@ fn next_report<'a>(slaves: impl Iterator<Item = &'a str>, state: &State) -> Opti
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-    use proptest::sample::select;
-
     use super::*;
 
-    /// JSON values of every type, both valid and invalid.
-    const VALUES: [&str; 24] = [
-        "\"web-001\"",
-        "\"/var/log/nginx/access-01.log\"",
-        "\"\"",
-        "\"h\u{e9}\"",
-        "\"a\\\"b\"",
-        "\"\\u0041\"",
-        "\"tab\there\"",
-        "\"open",
-        "0",
-        "17",
-        "007",
-        "-1",
-        "1.5",
-        "1e3",
-        "18446744073709551615",
-        "18446744073709551616",
-        "null",
-        "true",
-        "[]",
-        "{}",
-        "\"2026-11-22T06:00:00+01:00\"",
-        "\"yesterday\"",
-        "{\"ram_shards\": 3}",
-        "\"123456\\\\\"",
-    ];
-    const FIELDS: [&str; 13] = [
-        "slave",
-        "sequence",
-        "epoch",
-        "report_id",
-        "pool",
-        "time",
-        "rows",
-        "levels",
-        "bytes",
-        "sourcetype",
-        "host",
-        "source",
-        "index",
-    ];
+    #[test]
+    fn escapes_whitespace_and_nulls_do_not_change_a_report() {
+        let plain = r#"{"slave":"Sé","sequence":7,"rows":[{"bytes":5,"source":"/var/log"}]}"#;
+        let other =
+            r#"{ "rows": [{"source": "\/var\/log", "bytes": 5.0, "host": null}], "slave": "S\u00e9", "sequence": 7 }"#;
 
-    fn object(max_fields: usize, first: &'static str) -> impl Strategy<Value = String> {
-        let field = (select(&FIELDS[..]), select(&VALUES[..])).prop_map(|(name, value)| format!("\"{name}\":{value}"));
-        let blank = select(&["", " ", "\n\t", "\u{b}"][..]);
-        (proptest::collection::vec(field, 0..max_fields), blank).prop_map(move |(fields, blank)| {
-            format!("{{{first}{}{blank}}}", fields.iter().map(|field| format!(",{blank}{field}")).collect::<String>())
-        })
-    }
-
-    fn body() -> impl Strategy<Value = String> {
-        let row = object(2, "\"bytes\": 5");
-        let report = (object(3, "\"slave\":\"S1\""), proptest::collection::vec(row, 0..3))
-            .prop_map(|(report, rows)| format!("{},\"rows\":[{}]}}", report.trim_end_matches('}'), rows.join(",")));
-        (proptest::collection::vec(report, 1..4), any::<bool>(), select(&["", " ", "x", ",", "}"][..])).prop_map(
-            |(reports, many, end)| {
-                if many { format!("{{\"reports\": [{}]}}{end}", reports.join(" ,")) } else { reports[0].clone() + end }
-            },
-        )
-    }
-
-    /// Formats a batch for comparison, because equal batches may have different dictionaries.
-    fn debug_text(batch: Option<ReportBatch>) -> String {
-        format!("{batch:?}")
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() })]
-
-        #[test]
-        fn the_fast_parser_agrees_with_serde(body in body()) {
-            if let Some(reports) = read::reports(body.as_bytes()) {
-                let expected = parse_with_serde(body.as_bytes()).map(ReportBatch::from).ok();
-                prop_assert_eq!(debug_text(expected), debug_text(Some(reports)));
-            }
+        for body in [plain.to_owned(), other.to_owned(), format!("{{ \"reports\": [{other}] }}\n")] {
+            let batch = parse(body.as_bytes()).unwrap();
+            let rows = [RowRef { bytes: 5, source: "/var/log".into(), ..RowRef::default() }].into_iter().collect();
+            assert_eq!(
+                batch.reports()[0].report,
+                ReportRef { slave: "Sé", sequence: Some(7), rows, ..ReportRef::default() }
+            );
         }
     }
 
     #[test]
-    fn the_fast_parser_handles_common_reports_and_declines_others() {
-        let one = concat!(
-            r#"{"slave":"S1","sequence":7,"time":"2026-11-22T06:00:00Z","#,
-            r#""rows":[{"bytes":5,"sourcetype":"syslog","host":"h"}]}"#
-        );
-        for usual in [
-            one.to_owned(),
-            format!("{{\"reports\":[{one},\n {one}]}}\n"),
-            r#"{ "slave": "S1" , "report_id": "r" }"#.to_owned(),
-        ] {
-            let read = read::reports(usual.as_bytes());
-            assert!(read.is_some(), "{usual}");
-            assert_eq!(debug_text(read), debug_text(parse_with_serde(usual.as_bytes()).map(ReportBatch::from).ok()));
-        }
-        for other in [
-            one.replace("S1", "S\\n"),
-            one.replace("h\"}", "h\"},{}"),
-            one.replace(":7", ":null"),
-            one.replace(":7", ":7,\"levels\":{}"),
-        ] {
-            assert!(read::reports(other.as_bytes()).is_none(), "{other}");
+    fn deep_nesting_is_rejected_in_every_place() {
+        let deep = "[".repeat(1_000_000);
+        for start in ["{\"reports\":", "{\"rows\":", "{\"levels\":{\"a\":", "{\"slave\":", "{\"unknown\":"] {
+            assert!(parse(format!("{start}{deep}").as_bytes()).is_err(), "{start}");
         }
     }
 }

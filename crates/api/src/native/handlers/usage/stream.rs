@@ -122,8 +122,8 @@ impl ReportStream {
             }
 
             let line_number = self.line_number;
-            let parsed = schema::read::<schema::Report>(line).map_err(ApiError::from);
-            self.chunk.push(match parsed.and_then(translate) {
+            let parsed = schema::read_bounded(line).map_err(ApiError::from);
+            self.chunk.push(match parsed.and_then(|report| Ok(Report::from(&translate(&report)?))) {
                 Ok(report) => Line::Report(Box::new(report)),
                 Err(error) => {
                     Line::Malformed(LineError { line_number, message: errors::message(&self.call.head, &error) })
