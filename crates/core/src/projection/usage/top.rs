@@ -62,13 +62,15 @@ pub fn top(breakdown: Breakdown<'_>, day: Day, limit: usize) -> Vec<TopRow> {
         })
         .collect();
 
+    // For slaves, this searches every stored day.
+    let may_have_other = breakdown.has_other();
     for earlier in (day.back(DAYS).max(breakdown.kept_from()).0..day.0).map(Day) {
         let Some(totals) = breakdown.totals(earlier) else { continue };
 
         let mut bytes_by_row = vec![None; rows.len()];
         let mut has_other = false;
         for row in breakdown.rows(earlier, &totals) {
-            has_other |= breakdown.has_other() && row.name == OTHER;
+            has_other |= may_have_other && row.name == OTHER;
             if let Some(&index) = index_by_name.get(&*row.name) {
                 *bytes_by_row[index].get_or_insert(0) += row.used_bytes.0;
             }
