@@ -54,6 +54,10 @@ impl Slaves {
         self.ids.insert(canonical(id), id.to_owned());
     }
 
+    pub(super) fn has_label(&self, label: &str) -> bool {
+        self.labels.contains_key(label)
+    }
+
     pub(super) fn id(&self, name: &str) -> Result<String, Failure> {
         match self.ids.get(&canonical(name)) {
             // For a UUID, the stored spelling is returned. Version 0.1 may have stored it with surrounding whitespace,

@@ -30,6 +30,26 @@ fn a_list_of_only_reports_or_jobs_names_the_filter_that_finds_the_edit() {
 }
 
 #[test]
+fn only_a_search_for_a_pool_or_a_slave_reads_reports_unasked() {
+    let mut cluster = Cluster::licensed(1);
+    cluster.write(
+        "POST",
+        "/api/v1/pools",
+        &json!({"name": "web", "stack": "enterprise", "quota": "1GB", "slaves": ["web-1"]}),
+    );
+    cluster.report("web-1", 1);
+    cluster.write("PATCH", "/api/v1/slaves/web-1", &json!({"label": "front"}));
+
+    for filter in ["--object web", "--object web-1", "--object front", "--actor admin --kind report_usage"] {
+        cluster.run(&format!("journal tail {filter}")).prints_to_stdout("report_usage").does_not_print("only audit");
+    }
+    for filter in ["--actor admin", "--object enterprise", "--actor admin --object web"] {
+        let output = cluster.run(&format!("journal tail {filter} -o json"));
+        output.prints_to_stderr("only audit records").prints_to_stdout("\"audit\"").does_not_print("\"report_usage");
+    }
+}
+
+#[test]
 fn a_long_search_shows_its_progress_only_on_a_terminal() {
     require!(Program("script"));
 

@@ -1,19 +1,20 @@
 //! `journal tail`: lists and searches records.
 //!
-//! Bulk records are by far the most numerous, and `--audit` leaves them out. The client's `Journal` is a cursor that
+//! Bulk records are by far the most numerous, and `--audit` leaves them out. So does a search for a user or an
+//! object, unless that is a pool or a slave, or `--kind` names a bulk command. The client's `Journal` is a cursor that
 //! fetches the matching records page by page.
 
 use clap::Args;
 use indicatif::ProgressBar;
 use quartermaster_client::types::Outcome;
-use quartermaster_client::{Client, Journal, Newest};
+use quartermaster_client::{Client, ClientError, Journal, Newest, Request};
 use quartermaster_core::domain::command::{Class, CommandKind};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use serde_json::Value;
 
 use crate::print::{self, Field, Kind};
-use crate::{Context, Failure, csv, layout, warnings};
+use crate::{Context, Failure, csv, labels, layout, warnings};
 
 /// Records per page.
 const PAGE_SIZE: usize = 500;
@@ -58,16 +59,17 @@ pub(crate) struct Tail {
     /// Only list records up to and including this date or time
     #[arg(long, value_name = "TIME", conflicts_with = "follow")]
     to: Option<String>,
-    /// Only list records about the pool, license, slave, user or seat type with this name
+    /// Only list records about the pool, license, slave, user or seat type with this name; implies --audit, except for a
+    /// pool or a slave
     #[arg(long, value_name = "NAME")]
     object: Option<String>,
     /// Omit usage reports, heartbeats and other high-volume records
     #[arg(long)]
     audit: bool,
-    /// Only list records for this command, such as install_license
+    /// Only list records for this command, such as install_license; report_usage finds reports despite --actor or --object
     #[arg(long)]
     kind: Option<String>,
-    /// Only list records of requests made by this user; use `system` for the cluster itself
+    /// Only list records of requests made by this user; use `system` for the cluster itself; implies --audit
     #[arg(long, value_name = "USER")]
     actor: Option<String>,
     /// Only list records with this outcome: done, refused or repeated
@@ -76,9 +78,14 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    pub(super) async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
+    pub(super) async fn run(mut self, context: &Context, client: &Client) -> Result<(), Failure> {
         // `filters` warns about unknown values, so this client does not print the nodes' warnings about them.
         let client = &warnings::for_checked_filters(client);
+        if !self.audit && self.kind.is_none() && self.looks_for_changes(client).await? {
+            self.audit = true;
+            context.out.say("note: searching only audit records; to find reports or heartbeats, name their --kind");
+        }
+
         let filters = self.filters();
         let is_filtered = filters.iter().any(|(_, value)| value.is_some());
         let cursor_after = |after| {
@@ -114,6 +121,21 @@ impl Tail {
             context.out.say(advice);
         }
         Ok(())
+    }
+
+    /// Returns true if the search is about something that has few bulk records or none. It would read all of them in vain.
+    async fn looks_for_changes(&self, client: &Client) -> Result<bool, Failure> {
+        if self.actor.is_some() {
+            return Ok(true);
+        }
+        let Some(name) = self.object.as_deref().filter(|name| !name.trim().is_empty()) else { return Ok(false) };
+
+        // A caller who may not look the name up cannot tell what it is, and gets the full search.
+        let is_missing =
+            async |request| matches!(client.send(request).await, Err(ClientError::Refused { status: 404, .. }));
+        Ok(is_missing(Request::pool(name)).await
+            && is_missing(Request::slave(name)).await
+            && !labels::Slaves::read(client, &[name.to_owned()]).await?.has_label(name))
     }
 
     /// Returns advice on finding configuration changes, if only bulk records and the records of jobs were listed.
