@@ -242,3 +242,23 @@ fn an_omitted_list_of_a_group_is_emptied_only_on_request() {
     }
     assert_eq!(put("--role viewer --yes").succeeds().json()["members"], json!([]));
 }
+
+#[test]
+fn a_group_can_gain_or_lose_more_members_than_one_write_allows() {
+    let cluster = cluster();
+    let users: Vec<String> = (0..1_100).map(|number| format!("u{number:04}")).collect();
+    for name in &users {
+        let user = json!({"name": name, "password": format!("quartermaster-no-password-{name}")});
+        cluster.write("POST", "/api/v1/users", &user);
+    }
+    let put = |options: &str| command(&cluster, &format!("user-group put lab --role viewer {options} -o json")).run();
+    let all = format!("--member {}", users.join(","));
+
+    put(&format!("{all},zed")).exits(7).prints_to_stderr("zed");
+    put(&format!("{all} --dry-run")).succeeds().prints_to_stderr("2 steps");
+    command(&cluster, "user-group show lab").run().exits(7);
+
+    let group = put(&all).succeeds().json();
+    assert_eq!((&group["members"], &group["roles"]), (&json!(users), &json!(["viewer"])));
+    assert_eq!(put("--member ann").succeeds().json()["members"], json!(["ann"]));
+}

@@ -1,8 +1,11 @@
 //! `user-group`: manages groups of users. For license groups, see `group`.
 
+use std::collections::BTreeSet;
+
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
 use quartermaster_client::{Client, Request};
+use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_MEMBER_CHANGES};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
@@ -144,8 +147,9 @@ impl Put {
         let mut editor = Editor::new(context, client, target, self.mode);
 
         // The edit starts over if someone else changes the group between the read and the write.
-        loop {
+        'attempt: loop {
             let mut new = given.clone();
+            let mut steps = steps_towards(&NewUserGroup { roles: Vec::new(), members: Vec::new() }, &new);
             if let Some(old) = editor.read::<UserGroup>(Request::user_group(name)).await? {
                 let old_members = old.members.unwrap_or_default();
                 new.roles = editor.apply(&ROLES, &old.roles, &given.roles);
@@ -161,6 +165,9 @@ impl Put {
                     new.members.clone()
                 };
 
+                let current = NewUserGroup { roles: old.roles.clone(), members: old_members.clone() };
+                steps = steps_towards(&current, &NewUserGroup { roles: new.roles.clone(), members: members.clone() });
+
                 // Keeping the list instead would leave the members their access if a script has none left to pass.
                 let loses_roles = omits_roles && new.roles.len() < old.roles.len();
                 if !self.yes && (loses_roles || (omits_members && members.len() < old_members.len())) {
@@ -171,10 +178,74 @@ impl Put {
                 }
             }
 
+            if !steps.is_empty() {
+                check_members(client, &new.members).await?;
+            }
             editor.confirm(self.yes)?;
+            if let Some(first) = steps.first().filter(|_| context.client.is_dry_run()) {
+                // The cluster cannot preview a step that builds on another one.
+                editor.remark(format!("this takes {} steps, and only the first is shown", steps.len() + 1));
+                new = first.clone();
+                steps.clear();
+            }
+
+            for step in &steps {
+                if !editor.write_step(Request::put_user_group(name, step)).await? {
+                    continue 'attempt;
+                }
+            }
             if let Some(reply) = editor.write(Request::put_user_group(name, &new)).await? {
                 return context.out.one(&reply.json()?, &FIELDS);
             }
         }
+    }
+}
+
+/// Returns the writes that must precede `new`, which are none unless more members change than the cluster accepts at
+/// once. Meanwhile, the group has only the roles that it has both before and after.
+fn steps_towards(old: &NewUserGroup, new: &NewUserGroup) -> Vec<NewUserGroup> {
+    let [before, after] = [old, new].map(|group| group.members.iter().cloned().collect::<BTreeSet<String>>());
+    if before.symmetric_difference(&after).count() <= MAX_MEMBER_CHANGES {
+        return Vec::new();
+    }
+
+    let roles: Vec<String> = old.roles.iter().filter(|role| new.roles.contains(role)).cloned().collect();
+    let step = |members| NewUserGroup { roles: roles.clone(), members: Vec::from_iter(members) };
+    members_between(&before, &after).into_iter().map(step).collect()
+}
+
+/// Returns the lists of members through which a group passes between `old` and `new`, without these two.
+///
+/// Members join before others leave, so that nobody who moves between two groups is in neither. For example, `[ann]`
+/// becomes `[ann, bob]` and then `[bob]`. The order is reversed if the group would get too large. No step changes more
+/// members than the cluster accepts at once.
+pub(crate) fn members_between(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<BTreeSet<String>> {
+    let joining: Vec<&String> = new.difference(old).collect();
+    let leaving: Vec<&String> = old.difference(new).collect();
+    let has_room = old.len() + joining.len() <= MAX_GROUP_MEMBERS;
+    let moves = if has_room { [&joining, &leaving] } else { [&leaving, &joining] };
+
+    let mut members = old.clone();
+    let mut stages = Vec::new();
+    for chunk in moves.into_iter().flat_map(|users| users.chunks(MAX_MEMBER_CHANGES)) {
+        // The symmetric difference adds those who join and removes those who leave.
+        members = &members ^ &chunk.iter().copied().cloned().collect();
+        stages.push(members.clone());
+    }
+    stages.pop();
+    stages
+}
+
+/// Finds the usual mistakes in a list of members before the first of several writes, so that they change nothing.
+async fn check_members(client: &Client, members: &[String]) -> Result<(), Failure> {
+    let members: BTreeSet<&String> = members.iter().collect();
+    if members.len() > MAX_GROUP_MEMBERS {
+        return Err(Failure::usage(format!("a user group can have at most {MAX_GROUP_MEMBERS} members")));
+    }
+
+    let users: BTreeSet<String> = client.users().await?.into_iter().map(|user| user.name).collect();
+    match members.into_iter().find(|member| !users.contains(*member)) {
+        Some(unknown) => Err(Failure::not_found(format!("user not found: {unknown}"))),
+        None => Ok(()),
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use quartermaster_client::types::{NewUser, NewUserGroup, RoleRights, UserChanges};
 use quartermaster_client::{Request, Secret};
 use quartermaster_core::domain::account::user::UserCommand;
-use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_MEMBER_CHANGES, MAX_USER_GROUPS};
+use quartermaster_core::domain::account::user_group::{MAX_GROUP_MEMBERS, MAX_USER_GROUPS};
 use quartermaster_core::domain::account::{MAX_ROLES, MAX_ROLES_PER_USER, MAX_USERS};
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
@@ -24,6 +24,7 @@ use super::plan::{Goal, refused};
 use super::step::{Action, Kind, Step};
 use super::values::Names;
 use crate::account::role::right;
+use crate::account::user_group::members_between;
 
 /// The passwords of the users to create.
 pub(super) type Passwords = BTreeMap<String, Secret>;
@@ -187,30 +188,12 @@ fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
     Some(AccountStep { step, command, effect: Effect::new(role_change.adds, role_change.removes || disables) })
 }
 
-/// Returns the states through which a group passes on its way from the `old` members to `wanted`, which is the last.
-///
-/// Members join before others leave, so that nobody who moves between two groups is in neither. For example, `[ann]`
-/// becomes `[ann, bob]` and then `[bob]`. The order is reversed if the group would get too large. No stage changes more
-/// members than the cluster accepts at once.
+/// Returns the states through which a group passes on its way from the `old` members to `wanted`, which is the last, and
+/// also sets the roles.
 fn group_stages(old: &Names, wanted: &UserGroup) -> Vec<UserGroup> {
-    let new = wanted.members.as_ref().unwrap_or(old);
-    let joining: Vec<&String> = new.difference(old).collect();
-    let leaving: Vec<&String> = old.difference(new).collect();
-    let has_room = old.len() + joining.len() <= MAX_GROUP_MEMBERS;
-    let moves = if has_room { [&joining, &leaving] } else { [&leaving, &joining] };
-
-    let mut members = old.clone();
-    let mut stages: Vec<UserGroup> = Vec::new();
-    for chunk in moves.into_iter().flat_map(|users| users.chunks(MAX_MEMBER_CHANGES)) {
-        // The symmetric difference adds those who join and removes those who leave.
-        members = &members ^ &chunk.iter().copied().cloned().collect();
-        stages.push(UserGroup { roles: None, members: Some(members.clone()), links: None });
-    }
-
-    // The last stage also sets the roles.
-    stages.pop();
-    stages.push(wanted.clone());
-    stages
+    let between = members_between(old, wanted.members.as_ref().unwrap_or(old));
+    let stages = between.into_iter().map(|members| UserGroup { roles: None, members: Some(members), links: None });
+    stages.chain([wanted.clone()]).collect()
 }
 
 /// Returns the steps for one group. Steps are later sorted by `Effect`, so each gets at least the effect of the one

@@ -139,7 +139,7 @@ impl<'a> Editor<'a> {
             }
         };
 
-        self.etag = reply.json()?["etag"].as_str().map(str::to_owned);
+        self.remember_version(&reply)?;
         Ok(Some(reply.read()?))
     }
 
@@ -193,20 +193,37 @@ impl<'a> Editor<'a> {
 
     /// Sends the write. Returns `None` if the object has changed since it was read, and the caller must start over.
     pub(crate) async fn write(&mut self, request: Request) -> Result<Option<Reply>, Failure> {
-        self.attempts += 1;
-        let result = self.client.send(request.if_match(self.etag.as_deref())).await;
+        let result = self.send(request).await;
+        // A write with an unknown outcome may have removed the entries too.
+        if result.as_ref().map_or_else(ClientError::may_have_been_done, Option::is_some) {
+            self.report();
+        }
+        Ok(result?)
+    }
 
-        match &result {
-            Err(error) if is_conflict(error) && self.attempts < MAX_ATTEMPTS => {
+    /// Sends one of several writes, other than the last. Returns false if the caller must start over.
+    pub(crate) async fn write_step(&mut self, request: Request) -> Result<bool, Failure> {
+        let Some(reply) = self.send(request).await? else { return Ok(false) };
+        self.remember_version(&reply)?;
+        Ok(true)
+    }
+
+    /// Sends a write on the condition that the object is unchanged. Returns `None` after a conflict and a pause.
+    async fn send(&mut self, request: Request) -> Result<Option<Reply>, ClientError> {
+        self.attempts += 1;
+        match self.client.send(request.if_match(self.etag.as_deref())).await {
+            Err(error) if is_conflict(&error) && self.attempts < MAX_ATTEMPTS => {
                 let random = uuid::Uuid::new_v4().as_u64_pair().1;
                 tokio::time::sleep(Duration::from_millis(random % MAX_PAUSE_MS)).await;
-                return Ok(None);
+                Ok(None)
             }
-            Err(error) if !error.may_have_been_done() => {}
-            // A write with an unknown outcome may have removed the entries too.
-            Ok(_) | Err(_) => self.report(),
+            result => result.map(Some),
         }
-        Ok(Some(result?))
+    }
+
+    fn remember_version(&mut self, reply: &Reply) -> Result<(), ClientError> {
+        self.etag = reply.json()?["etag"].as_str().map(str::to_owned);
+        Ok(())
     }
 
     /// Prints what the write removes, and the commands that restore it.
