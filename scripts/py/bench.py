@@ -2,7 +2,7 @@
 
 The generator is `quartermaster bench`: one process with one thread. It asks us over HTTP/1.1, with one request under
 way on each connection. It asks etcd over gRPC, with calls that share connections as those of etcd's client do; the best
-of 1, 8 and 64 connections counts, on a new cluster for each row. Batches of 100 reports stand against transactions of
+of 1, 8 and 64 connections counts. Both get a new cluster for each row. Batches of 100 reports stand against transactions of
 100 puts with the same content. The generator takes no core from a server that runs (the kernel's batch policy), as
 clients on machines of their own do not. Our requests carry a bearer token and are checked as always; etcd runs without
 authentication. Both sides sync before they acknowledge.
@@ -11,6 +11,7 @@ authentication. Both sides sync before they acknowledge.
 `scripts/bench failover` measures how long both systems take to replace a killed or frozen leader.
 `scripts/bench threads` compares a node that has request threads with one that has none.
 `scripts/bench vendors` measures the CPU time of the requests of the five vendors' APIs.
+`scripts/bench wide` measures the CPU time of every read, at a usual size and at ten times that.
 """
 
 import argparse
@@ -157,7 +158,7 @@ class Bench:
     def __init__(self, options, folder):
         self.options, self.folder = options, Path(folder)
         self.binary = os.environ["QUARTERMASTER_BIN"]
-        self.run = 0
+        self.run = self.checked_bytes = 0
         self.ours = self.old = self.etcd = self.bare = self.proxy = None
         self.found = collections.defaultdict(list)
 
@@ -169,12 +170,21 @@ class Bench:
         local.say(f"three nodes of ours{'' if options.no_etcd else f' and of etcd {etcd.version(options.etcd)}'} in {self.folder}")
         if options.delay:
             self.proxy = options.new_proxy(options.delay)
-        self.ours = Ours(self.folder / "ours", options.tls, self.binary, self.advertise)
-        if options.old:
-            self.old = Ours(self.folder / "old", options.tls, shutil.which(options.old), self.advertise)
         if not options.no_etcd:
             self.etcd = etcd.Etcd(self.folder / "etcd", options.tls, shutil.which(options.etcd), self.advertise)
             self.etcd.up()
+
+    def renew(self, side):
+        """Replaces one of our clusters with an empty one, which then has only the slaves of the next go."""
+        used = getattr(self, side)
+        if used:
+            if side == "ours":
+                check_sums(self)
+            used.down()
+            setattr(self, side, None)
+            shutil.rmtree(self.folder / side)
+        binary = self.binary if side == "ours" else shutil.which(self.options.old)
+        setattr(self, side, Ours(self.folder / side, self.options.tls, binary, self.advertise))
 
     def down(self):
         for system in (self.ours, self.old, self.etcd, self.bare):
@@ -219,13 +229,15 @@ class Bench:
         return max(goes, key=unit)
 
     def other(self, work, their_work, place, under_way):
-        if self.old:
+        if self.options.old:
+            self.renew("old")
             return self.load("old", work, place, under_way)
         return self.best_of_etcd(their_work, place, under_way) if self.etcd else None
 
     def round(self, number):
         for name, work, their_work, place, under_way in pairs_of(self.options):
             other = self.other(work, their_work, place, under_way) if number % 2 else None
+            self.renew("ours")
             ours = self.load("ours", work, place, under_way)
             other = other or self.other(work, their_work, place, under_way)
             self.found[(name, under_way)].append((ours, other))
@@ -292,7 +304,8 @@ def check_sums(bench):
         api.close()
         if used != bench.ours.bytes:
             raise local.Problem(f"{node['name']} counted {used} bytes, acknowledged were {bench.ours.bytes}")
-    return f"sums: every node counted the {bench.ours.bytes // REPORT_BYTES:,} acknowledged reports, no more and no less"
+    bench.checked_bytes += bench.ours.bytes
+    return f"sums: every node counted the {bench.checked_bytes // REPORT_BYTES:,} acknowledged reports, no more and no less"
 
 
 def syncs(path):

@@ -13,7 +13,7 @@ from testkit.tool import run_main, temp_dir
 SCRIPTS = ROOT / "scripts"
 BUILD_TOOLS = ["cargo", "make", "apt-get", "micromamba", "docker"]
 SUBCOMMANDS = {
-    "bench": ["cross-check", "failover", "vendors"],
+    "bench": ["cross-check", "failover", "vendors", "wide"],
     "cluster": ["up", "down", "status"],
     "stack": ["up", "status", "down", "image"],
 }

@@ -19,7 +19,7 @@ from testkit.node import current_binary, version
 from testkit.process import Daemon, run
 from testkit.tool import run_main
 
-from measure.vendors import ADMIN, POOL_SIZE, Site, start_site
+from measure.vendors import ADMIN, POOL_SIZE, Site, slave_name, start_site
 
 REQUEST_THREADS = (3, 0)
 BATCH_SIZE = 100
@@ -44,7 +44,7 @@ RUNS = itertools.count(1)
 def send_reports(site: Site, count: int) -> float:
     """Sends one request with the reports of random slaves, and returns its latency in seconds."""
     sequence = next(SEQUENCES)
-    names = (f"p{number // POOL_SIZE}-{number % POOL_SIZE}" for number in random.sample(range(site.slaves), count))
+    names = map(slave_name, random.sample(range(site.slaves), count))
     body = json.dumps({"reports": [{"slave": name, "sequence": sequence, "rows": [{"bytes": 1}]} for name in names]})
 
     started = time.perf_counter()

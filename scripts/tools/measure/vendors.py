@@ -35,7 +35,7 @@ LICENSES: dict[str, dict[str, Any]] = {
     "splunk": {"label": "Benchmark", "quota": "10TB", "expiration_time": EXPIRY},
     "elastic": {"type": "platinum", "issued_to": "Benchmark", "issuer": "bench", "max_nodes": 20, "expiry_date": EXPIRY},
     "redis": {"owner": "Benchmark", "shards_limit": 48, "expiration_date": EXPIRY},
-    "immuta": {"seats": 25, "expires": EXPIRY},
+    "immuta": {"seats": 5_000, "expires": EXPIRY},
     "nuix": {"shortname": "review", "count": 5, "workers": 10, "expiry": EXPIRY},
 }
 
@@ -84,7 +84,7 @@ class Site:
 REQUESTS: dict[str, Callable[[Site], bool]] = {
     "Elasticsearch: the license": lambda site: site.get("/_license")["license"]["max_nodes"] == 20,
     "Redis Enterprise: the license": lambda site: site.get("/v1/license")["shards_limit"] == 48,
-    "Immuta: the license status": lambda site: site.get("/admin/license/licenseStatus")["licenseSeats"] == 25,
+    "Immuta: the license status": lambda site: site.get("/admin/license/licenseStatus")["licenseSeats"] == 5_000,
     "Nuix: the licenses": lambda site: any(kind["shortname"] == "review" for kind in site.get("/svc/licenses")),
     "Nuix: a login and a logout": Site.log_in_and_out,
     "Splunk: one slave": lambda site: site.has_entries(f"slaves/{SLAVE}", 1, SLAVE),
@@ -102,6 +102,10 @@ REQUESTS: dict[str, Callable[[Site], bool]] = {
 }
 
 
+def slave_name(number: int) -> str:
+    return f"p{number // POOL_SIZE}-{number % POOL_SIZE}"
+
+
 def fill(client: Client, slaves: int) -> None:
     for algorithm in ("ed25519", "rsa"):
         client.call(201, "POST", "/api/v1/keys", {"public_key": client.new_issuer(algorithm, algorithm), "label": algorithm})
@@ -109,7 +113,7 @@ def fill(client: Client, slaves: int) -> None:
         client.install(201, form, claims, form, "rsa" if form == "elastic" else "ed25519")
 
     for pool in range(slaves // POOL_SIZE):
-        names = [f"p{pool}-{number}" for number in range(POOL_SIZE)]
+        names = [slave_name(pool * POOL_SIZE + number) for number in range(POOL_SIZE)]
         client.call(201, "POST", "/api/v1/pools", {"name": f"p{pool}", "stack": "enterprise", "quota": 10**6, "slaves": names})
         reports = [{"slave": name, "sequence": 1, "rows": [{"bytes": 1_234}]} for name in names]
         client.call(200, "POST", "/api/v1/usage", {"reports": reports})
@@ -123,23 +127,26 @@ def start_site(binary: Path, slaves: int, *flags: object) -> Iterator[Site]:
         yield Site(cluster.members[0], slaves)
 
 
-def sample_ms(site: Site, name: str) -> float:
-    """Repeats a request for `SAMPLE_SECONDS`, and returns the node's mean CPU time for it."""
+def mean_cpu_ms(send: Callable[[], object], cpu_seconds: Callable[[], float], seconds: float) -> float:
+    """Repeats a request for `seconds`, and returns its mean CPU time."""
+    # The first request opens the connection, and may have to hash the password.
+    send()
 
+    count = 0
+    before = cpu_seconds()
+    deadline = time.monotonic() + seconds
+    while count == 0 or time.monotonic() < deadline:
+        send()
+        count += 1
+    return (cpu_seconds() - before) * 1_000 / count
+
+
+def sample_ms(site: Site, name: str) -> float:
     def send() -> None:
         expect(REQUESTS[name](site), f"the response has the expected content: {name}")
 
     with contextlib.closing(site.connection):
-        # The first request opens the connection, and may have to hash the password.
-        send()
-
-        count = 0
-        before = site.cpu_seconds()
-        deadline = time.monotonic() + SAMPLE_SECONDS
-        while count == 0 or time.monotonic() < deadline:
-            send()
-            count += 1
-        return (site.cpu_seconds() - before) * 1_000 / count
+        return mean_cpu_ms(send, site.cpu_seconds, SAMPLE_SECONDS)
 
 
 def format_cell(rounds: list[list[float]]) -> str:
