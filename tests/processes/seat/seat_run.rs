@@ -257,7 +257,7 @@ fn common_mistakes_get_helpful_messages() {
     cluster.run("user create ann --new-password-file none").prints_to_stderr("create the file first");
     assert_eq!(stderr("user create ann --role seat_holder --no-password"), "");
     cluster.run("seat reserve sim ann 1").prints_to_stderr("use user:ann or group:ann");
-    cluster.run("seat reserve sim user:anne 1").prints_to_stderr("user:anne not found");
+    cluster.run("seat reserve sim user:anne 1").prints_to_stderr("user anne does not exist");
     assert_eq!([stderr("seat reserve sim user:anne 0"), stderr("seat reserve sim user:ann 1")], ["", ""]);
 
     let _waiting = spawn_seat(&cluster, "take sim --wait 1h", "");

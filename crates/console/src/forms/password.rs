@@ -80,7 +80,7 @@ pub(super) async fn token_choices(visit: &Visit) -> Option<Vec<Choice>> {
     let valid =
         tokens.filter(|token| token.kind == TokenKind::Api && token.expires.is_none_or(|end| end > visit.clock.now));
     let names: Vec<String> =
-        valid.map(|token| if token.label.is_empty() { token.id.to_string() } else { token.label }).collect();
+        valid.map(|token| if token.label.is_empty() { format!("token {}", token.id) } else { token.label }).collect();
     if names.is_empty() {
         return None;
     }

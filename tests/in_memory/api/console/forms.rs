@@ -462,7 +462,10 @@ async fn a_form_has_a_preview_if_its_dry_run_has_something_to_say() {
     desk.api("PATCH", "users/gone", json!({"disabled": true})).await;
     desk.api("PUT", "user-groups/lab", json!({"roles": [], "members": ["ann"]})).await;
     desk.api("POST", "tokens", json!({"user": "ann"})).await;
-    desk.cluster.ask_as("ann", "POST", "/api/v1/sessions", &json!({"queue": true}).to_string()).await;
+    desk.api("POST", "users", json!({"name": "bob", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    desk.install(json!({"label": "Sim", "seats": [{"type": "sim", "count": 1}]})).await;
+    desk.cluster.ask_as("bob", "POST", "/api/v1/sessions", &json!({"type": "sim", "token": true}).to_string()).await;
+    desk.cluster.ask_as("ann", "POST", "/api/v1/sessions", &json!({"type": "review", "queue": true}).to_string()).await;
 
     let forms: [(&str, Pairs, &str); 9] = [
         ("edit-user?name=ann", &[("disabled", "true")], "This change ends 1 queue position"),
@@ -472,7 +475,7 @@ async fn a_form_has_a_preview_if_its_dry_run_has_something_to_say() {
         ("reserve-seats?name=review", &[("for", "user:anne"), ("seats", "1")], "User anne does not exist"),
         ("create-token", &[("user", "gone")], "User gone is disabled"),
         ("delete-user?name=ann", &[], "1 waiting job and 1 API token"),
-        ("set-password?name=ann", &[], "This change ends 1 queue position"),
+        ("set-password?name=bob", &[], "This change ends 1 seat"),
         ("return-seat?name=1", &[], "This change ends 1 seat"),
     ];
     let records = || desk.cluster.in_memory.view().state.heads.seq;
