@@ -405,7 +405,8 @@ async fn a_figure_is_not_set_again_after_further_reports() {
         assert!(message.contains("12 B more") && message.contains("--slave s1 --day 2026-11-22 --undo"), "{message}");
         assert_eq!(billed().await, 14);
 
-        accepted(&estate, "s1", json!({"undo": true})).await;
+        let undone = accepted(&estate, "s1", json!({"undo": true})).await;
+        assert_eq!(undone["days"][0]["bytes"], estate.get("slaves/s1").await["used_bytes"]);
         accepted(&estate, "s1", json!({"set_bytes": 2})).await;
         assert_eq!(billed().await, 2);
     }

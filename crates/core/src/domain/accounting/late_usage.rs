@@ -1,7 +1,7 @@
 //! Stores late usage (since rules version 10).
 //!
-//! It is summed by day, pool and index, and within the retention period also by slave. The memory for each entry is charged to the account that sent it. A report's
-//! *fingerprint* is a hash of its slave, time and rows.
+//! It is summed by day, pool and index, and within the retention period also by slave. The memory for each entry is
+//! charged to the account that sent it. A report's *fingerprint* is a hash of its slave, time and rows.
 //!
 //! Like an [adjustment](super::adjustment), late usage is stored beside the reported totals, but it accumulates. A
 //! refused report is kept until it is counted or an operator settles it, so that the day does not look

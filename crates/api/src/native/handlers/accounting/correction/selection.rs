@@ -104,9 +104,9 @@ impl Selection {
             };
             let selected = correction::between(state, from, to)
                 .filter(|one| filter.has_slave(&one.usage.slave) && is_in_pool(one));
-            let usage: Vec<_> = selected.map(|one| (one.usage.clone(), one.reported)).collect();
-            check_count(usage.len())?;
-            return Ok(Selection { usage, notes: Vec::new() });
+            let selected: Vec<&Correction> = selected.collect();
+            check_count(selected.len())?;
+            return Ok(Selection { usage: with_latest_figures(view, &selected), notes: Vec::new() });
         }
 
         check_retained(state, from)?;
@@ -154,6 +154,21 @@ fn check_count(count: usize) -> Result<()> {
     Err(bad_body(format!(
         "a correction can cover at most {MAX_CORRECTIONS_PER_COMMAND} days of slaves; choose fewer slaves or days"
     )))
+}
+
+/// Returns the usage of corrections, which are in the order of their days. It includes the reports that have arrived since
+/// each correction, if those are known.
+fn with_latest_figures(view: &View, corrections: &[&Correction]) -> Vec<(SlaveDay, u64)> {
+    let mut usage = Vec::new();
+    for of_day in corrections.chunk_by(|one, next| one.usage.day == next.usage.day) {
+        let figures = SlaveFigures::new(&view.state, &view.usage, of_day[0].usage.day);
+        for one in of_day {
+            let mut by_pool = figures.of(&one.usage.slave).into_iter().flatten();
+            let latest = by_pool.find(|(pool, _)| *pool == one.usage.pool);
+            usage.push((one.usage.clone(), latest.map_or(one.reported, |(_, bytes)| bytes)));
+        }
+    }
+    usage
 }
 
 fn check_retained(state: &State, day: Day) -> Result<()> {
