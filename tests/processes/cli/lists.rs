@@ -159,6 +159,9 @@ fn flags_that_clear_or_create_a_list_can_be_undone() {
     command(&cluster, "seat rules sim --allow user:ann --append").run().exits(6);
     restore(&cluster, command(&cluster, "seat rules sim --allow user:ann").run().prints_to_stderr("everyone"));
     assert_eq!(allow_list(), Value::Null);
+    command(&cluster, "seat show sim").run().does_not_print("nobody");
+    cluster.write("PATCH", "/api/v1/seats/sim", &json!({"allow": []}));
+    command(&cluster, "seat show sim").run().prints_to_stdout("nobody");
 
     command(&cluster, "seat rules sim --allow user:ann --deny user:admin").run().succeeds();
     restore(&cluster, &command(&cluster, "seat rules sim --allow-all --deny-nobody").run());

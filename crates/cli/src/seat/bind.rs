@@ -175,7 +175,16 @@ pub(super) fn show(context: &Context, seat_type: &Value) -> Result<(), Failure> 
     let free_index = 4;
     let fields = with_fields(context, &TYPE, binding, free_index + 1);
     let fields = with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], free_index);
-    context.out.one(seat_type, &[&fields[..], &SHARING].concat())
+
+    // An empty allow list would look like no restriction.
+    let mut seat_type = seat_type.clone();
+    if let Some(allow) = seat_type.pointer_mut(pointer!(SeatType.rules, SeatRules.allow))
+        && allow.as_array().is_some_and(Vec::is_empty)
+        && context.out.is_table()
+    {
+        *allow = "nobody".into();
+    }
+    context.out.one(&seat_type, &[&fields[..], &SHARING].concat())
 }
 
 /// Returns the columns for a page of seat types. Those for bindings only appear if a type has one.

@@ -43,14 +43,15 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
     // The bar includes the seats in use outside, but these must not push it beyond the total.
     let held_outside = outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used));
 
+    let available = seats.available.map_or_else(|| Cell::text("unknown"), Cell::number);
+    let available = available.note(binding.map(reading).unwrap_or_default());
+    let is_closed = seats.rules.as_ref().is_some_and(|rules| rules.allow.as_ref().is_some_and(Vec::is_empty));
+
     vec![
         visit.named("seat-type", &seats.product).note(&seats.description),
         Cell::share(seats.used + held_outside, seats.count).note(breakdown.unwrap_or_default()),
         count(seats.waiting, SeatState::Waiting),
-        seats
-            .available
-            .map_or_else(|| Cell::text("unknown"), Cell::number)
-            .note(binding.map(reading).unwrap_or_default()),
+        if is_closed { available.further_note("Nobody is allowed") } else { available },
         Cell::number(seats.kept),
         count(seats.borrowed, SeatState::Borrowed),
         Cell::share(seats.used_workers, seats.workers),

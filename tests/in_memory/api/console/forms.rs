@@ -497,6 +497,7 @@ async fn nobody_and_everybody_can_be_chosen_and_told_apart() {
         desk.act("limit-seats?name=review", &[("allow", word)]).await;
         assert_eq!(desk.read("seats/review").await["rules"]["allow"], stored);
         desk.get("/ui/seat-type?name=review").await.is(200, &format!("<bdi>{word}</bdi>"));
+        assert_eq!(desk.get("/ui/seat-type?name=review").await.text.contains("Nobody is allowed"), word == "nobody");
     }
     let form = desk.get("/ui/do/limit-seats?name=review").await;
     for text in ["", "everybody\nuser:admin"] {
