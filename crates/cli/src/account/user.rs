@@ -70,7 +70,7 @@ pub(crate) enum UserCommand {
         /// File with the password, or - for standard input [default: prompt]
         #[arg(long, value_name = "FILE")]
         new_password_file: Option<PathBuf>,
-        /// Set a random, undisclosed password; for programs that use API tokens
+        /// Create the user without a password; for programs that use API tokens
         #[arg(long, conflicts_with = "new_password_file")]
         no_password: bool,
     },
