@@ -72,4 +72,4 @@ class Estate:
             self.api().post("users", {"name": name, "password": USER_PASSWORD, "roles": ["seat_holder"]})
             api = local.login(self.nodes[0].api, self.cluster.ca, {"username": name, "password": USER_PASSWORD})
             with contextlib.suppress(local.Refused):
-                api.post("sessions", {"type": "review", "queue": number == 4, "client": f"desk-{number}"})
+                api.post("sessions", {"type": "review", "queue": number == 4, "client": f"desk-{number}", "token": True})
