@@ -160,6 +160,11 @@ def check(binary: Path) -> Verdict:
         ]
         fixture.node.stop()
 
+        # A restored cluster adopts the newest rules, under which a seat's token has only one permission.
+        for question, answer in zip(requests, before, strict=True):
+            if (question["path"], question["as"]) == ("/api/v1/whoami", "ann's seat"):
+                answer["answer"]["rights"] = ["take_seats"]
+
         for file, rules in ((fresh, served_rules), (STORED_BACKUP, 5)):
             backup = verify_backup(fixture, file)
             verdict.expect(f"{file.name}: rules", rules, backup["rules"])
