@@ -97,8 +97,7 @@ fn state_under_rules_15() -> State {
     run(&mut world, admin.clone(), install("removed", START + 1_000));
     run(&mut world, admin.clone(), install("accepted", START + DAY_MS / 4));
     let accepted = vec![license("accepted", 10).id];
-    let short = Some([(accepted[0], [["quota".into(), "enterprise".into()]].into())].into());
-    run(&mut world, admin.clone(), Command::AcceptExpiry { licenses: accepted, undo: false, short });
+    run(&mut world, admin.clone(), Command::AcceptExpiry { licenses: accepted, undo: false, short: None });
     world.now += 60_000;
     run(&mut world, admin, Command::RemoveLicense { license: license("removed", 10).id });
 
@@ -136,8 +135,8 @@ fn state_under_rules_16() -> State {
     world.ledger.state
 }
 
-/// Returns a state with the bytes of an epoch's last report, a settled day, a closed silence, an estimate, and late usage
-/// by slave.
+/// Returns a state with the bytes of an epoch's last report, a settled day, a closed silence, an estimate, late usage by
+/// slave, and the shortages of an acceptance.
 fn state_under_rules_17() -> State {
     let mut world = World::licensed_under(RULES_17, 100);
     let day = world.ledger.state.calendar.today;
@@ -152,7 +151,11 @@ fn state_under_rules_17() -> State {
 
     let pool = Some("auto_generated_pool_enterprise".into());
     let usage = vec![(SlaveDay { day, slave: "db-3".into(), pool: None }, 0)];
+    let ending = License { expires: Moment(START + 20 * DAY_MS), ..license("accepted", 10) };
+    let short = Some([(ending.id, [["quota".into(), "enterprise".into()]].into())].into());
     for command in [
+        Command::InstallLicense { license: Box::new(ending.clone()), replaced: None },
+        Command::AcceptExpiry { licenses: vec![ending.id], undo: false, short },
         Command::AdjustUsage(Box::new(AdjustUsage { day, pool, index: None, bytes: 5, reason: "estimate".into() })),
         Command::ForgetSlave { slave: "db-2".into() },
         Command::CorrectUsage(Box::new(CorrectUsage {
