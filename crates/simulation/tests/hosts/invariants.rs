@@ -152,11 +152,15 @@ impl Site {
         assert!(accounted >= expected, "only {accounted} of {expected} bytes are accounted for");
     }
 
-    /// Returns the statement's entries about a slave's missing data, apart from its silence.
+    /// Returns the statement's entries about a slave's missing data, apart from its silence. That has another reason once
+    /// the slave has been forgotten.
     pub(crate) fn missing_entries(&self, slave: &str) -> Vec<Value> {
         let statement = self.ask(&format!("GET statement?from={FIRST_DAY}"), Value::Null);
         let entries = statement["missing_data"].as_array().into_iter().flatten();
-        entries.filter(|entry| entry["slave"] == slave && entry["reason"] != "silent").cloned().collect()
+        let is_silence = |entry: &Value| {
+            entry["reason"] == "silent" || (entry["reason"] == "forgotten" && self.forgotten_slaves.contains(slave))
+        };
+        entries.filter(|entry| entry["slave"] == slave && !is_silence(entry)).cloned().collect()
     }
 
     /// Returns the reasons for which the statement lists a slave's data as missing, apart from its silence.
