@@ -70,6 +70,7 @@ class Event:
     needs_terminal: bool = False
     is_bound: bool = False
     prefix: str = ""
+    options: str = ""
     lease_ms: int = LEASE_MS
 
 
@@ -141,7 +142,7 @@ class Job:
 
     def start(self) -> None:
         own_group = "" if self.case.system.has_terminal else "setsid"
-        wrapper = f"wrapper {self.seat_type} --wait 1h {self.shape.options}"
+        wrapper = f"wrapper {self.seat_type} --wait 1h {self.shape.options} {self.case.event.options}"
         self.type(f"{own_group} {self.case.event.prefix} {wrapper} -- sh job; echo $? >status\n")
         for name in ("wrapper", "supervisor", *self.shape.members, *self.shape.daemons):
             self.processes[name] = Process(self.read_number(f"{name}.pid"))
@@ -294,6 +295,15 @@ def release(job: Job) -> None:
 
 def end_lease(job: Job) -> None:
     job.network.opened.clear()
+    job.wait_until_members_are("stopped")
+    job.wait_until_seat_is_free()
+    job.network.opened.set()
+    job.wait_until_members_are("running")
+    expect_equal([seat["state"] for seat in job.seats()], ["held"], "the job's seats")
+
+
+def end_lease_and_stop(job: Job) -> None:
+    job.network.opened.clear()
     job.wait_until_members_are("gone")
     job.network.opened.set()
     job.expect_end(NO_SEAT)
@@ -403,6 +413,7 @@ EVENTS = (
     Event("Ctrl-Z and hang-up", press_ctrl_z_and_hang_up, needs_terminal=True),
     Event("hang-up", hang_up, needs_terminal=True),
     Event("lease ends", end_lease),
+    Event("lease ends with --on-loss stop", end_lease_and_stop, options="--on-loss stop"),
     # A job that hears of a release only after its lease has run out takes it for an expiry, so this leaves more time.
     Event("release", release, lease_ms=2 * LEASE_MS),
     Event("killed wrapper", kill_wrapper),
