@@ -154,8 +154,8 @@ impl Run {
         let report = Report { epoch: "late".into(), time, ..world::report(slave, self.pair.reports, 7) };
         let date = Day((BEGIN / DAY) as u32 + day as u32);
         let reports = vec![BacklogReport { report, day: date, unsent_at: Some(Moment(model.now)) }];
-        let (current, today, now) = (model.pool_of(slave), model.today(), model.now);
-        model.days[today].places.insert(slave, current);
+        let now = model.now;
+        model.place_today(slave);
         *model.days[day].late_usage.entry((slave, pool)).or_default() += 7;
         self.final_days.remove(&day);
         self.pair.last_reports.insert(slave, now);

@@ -222,6 +222,8 @@ pub(crate) struct Model {
     pub most_borrowed: usize,
     /// When the last proof of each session ends.
     proofs: BTreeMap<u64, u64>,
+    /// The pool that each slave was in when it last reported.
+    last_pools: BTreeMap<&'static str, Option<usize>>,
     pub is_down: bool,
     /// Whether a client can join the queue while no installed license is valid. Older rules refuse it.
     pub awaits_renewals: bool,
@@ -257,6 +259,7 @@ impl Model {
             is_down: false,
             awaits_renewals: true,
             has_rules_15: true,
+            last_pools: BTreeMap::new(),
             spares_slaves: true,
             empty_pools: Vec::new(),
             light_users: &[],
@@ -491,6 +494,13 @@ impl Model {
         self.pools[pool].deleted = true;
     }
 
+    /// Places a slave that has reported an earlier day in its current pool.
+    pub(crate) fn place_today(&mut self, slave: &'static str) {
+        let current = self.pool_of(slave);
+        self.open().places.insert(slave, current);
+        self.last_pools.insert(slave, current);
+    }
+
     /// Counts a report on the day of its time, unless that is more than three days back.
     pub(crate) fn report(&mut self, slave: &'static str, time: u64, bytes: u64) {
         let today = self.today();
@@ -498,14 +508,14 @@ impl Model {
         let was_there = |pool: usize| !self.pools[pool].deleted || self.days[day].shares.contains_key(&pool);
         let then = self.days[day].places.get(slave).filter(|pool| day < today && pool.is_none_or(was_there));
         let pool = then.copied().unwrap_or_else(|| self.pool_of(slave));
-        let last = self.days[day].reports.iter().rfind(|report| report.0 == slave);
-        if day == today && last.is_some_and(|report| report.1 == pool) {
-            // Only the day's first report in a pool places the slave.
+        let has_used_pool = self.days[day].reports.iter().any(|report| (report.0, report.1) == (slave, pool));
+        if day == today && has_used_pool && self.last_pools.get(slave) == Some(&pool) {
+            // Only the day's first report in a pool places the slave, and one that returns to it.
         } else if day == today || !self.days[today].places.contains_key(slave) {
             self.days[day..].iter_mut().for_each(|day| day.places.extend([(slave, pool)]));
+            self.last_pools.insert(slave, pool);
         } else if self.has_rules_15 {
-            let current = self.pool_of(slave);
-            self.open().places.insert(slave, current);
+            self.place_today(slave);
         }
         self.days[day].reports.push((slave, pool, bytes));
         if day < today {
