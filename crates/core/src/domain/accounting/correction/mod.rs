@@ -5,7 +5,7 @@
 //! the same day, slave and pool, so a repeat changes nothing, and the corrections of different slaves add up.
 //!
 //! The state does not know what a slave reported on a closed day, so the command carries that. Reports that arrive after
-//! a correction count on top of it, unless it is an [estimate].
+//! a correction count on top of it, unless it is an estimate.
 
 pub(in crate::domain) mod estimate;
 
