@@ -62,6 +62,11 @@ def form(nodes: list[Machine], admin: Machine) -> None:
     admin.retry("quartermaster status")
 
 
+def wait_for_usage(admin: Machine, megabytes: int) -> None:
+    """Waits until `status` succeeds and has exactly this usage. It reads the JSON, because the text is rounded."""
+    admin.retry(f"quartermaster status -o json >status && grep -w '\"used_bytes\": {megabytes << 20}' status")
+
+
 def main_job(admin: Machine) -> None:
     admin.shell(
         "echo 'quota = \"100GB\"' >acme.toml",
@@ -71,7 +76,7 @@ def main_job(admin: Machine) -> None:
         "quartermaster license add acme.lic",
         "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB --sourcetype syslog",
     )
-    admin.retry("quartermaster status >status && tr -d ' ' <status | grep 120MB")
+    wait_for_usage(admin, megabytes=120)
 
 
 def unit_behaves(node: Machine, admin: Machine) -> None:
@@ -101,7 +106,7 @@ def agent_reports(admin: Machine) -> None:
         "systemctl enable --now quartermaster-agent",
         "sleep 3; yes line | head -c 5242880 >/var/log/nginx/access.log; sleep 3",
     )
-    admin.retry("quartermaster status | tr -d ' ' | grep 125MB")
+    wait_for_usage(admin, megabytes=125)
     say("the agent's service reports what a log has grown")
 
 
@@ -145,7 +150,7 @@ def upgraded_cluster(work: Path, old: Path, deb: Path) -> None:
             admin.shell(f"quartermaster usage report --slave web-1 --sequence {sequence} --bytes 10MB")
         install(admin, deb)
         admin.shell(LOGIN, "quartermaster journal verify")
-        admin.retry("quartermaster status >status && tr -d ' ' <status | grep 150MB")
+        wait_for_usage(admin, megabytes=150)
         say("the latest release is upgraded machine by machine: settings and usage stay, and the journals agree")
 
 
