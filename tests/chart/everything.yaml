@@ -21,7 +21,8 @@ service:
   type: LoadBalancer
   labels: { team: licenses }
   externalTrafficPolicy: Local
-  nodePort: 30089
+  # Kubernetes gives other Services random ports above 30085.
+  nodePort: 30080
   loadBalancerClass: example.com/internal
   loadBalancerSourceRanges: [10.0.0.0/8]
   ipFamilyPolicy: RequireDualStack
