@@ -33,11 +33,12 @@ MAX_GATE_LINES = 1 + 2_000 + len(TEAMS)
 
 
 class Exporter:
-    """Shows each short-lived team in exactly one response, after an empty one for the baseline."""
+    """Shows each short-lived team in exactly one response, after one for the baseline."""
 
     def __init__(self, names: int) -> None:
         self.batches = iter([range(0), *(range(names)[at : at + NAMES_PER_SCRAPE] for at in range(0, names, NAMES_PER_SCRAPE))])
-        self.totals: dict[str, int] = {}
+        # The agent does not take an empty response as its baseline.
+        self.totals = {"idle": 0}
         self.status = 200
 
     def __call__(self, _: Request) -> Response:
