@@ -14,19 +14,7 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS = [
-    Break(r"commands: quartermaster (cluster status|user whoami):", "hidden commands `cluster status` and `user whoami`"),
-    Break(r"commands: quartermaster bench fleet: .*\.--old-(agents|clients):", "`--old-agents` and `--old-clients`"),
-    Break(r"GET /api/v1/attention as admin: old_agents\(", "no longer lists agents of 0.4"),
-    Break(
-        r"GET /api/v1/attention as admin: pool_warning_count\(\)\[0]\.summarizes: [35] became 2$",
-        "counted pools with warnings that `status --all` did not list",
-    ),
-    Break(r"exit code of quartermaster pool create \w+ --quota 1 ", "a quota or a size below 1 MB without a unit"),
-    Break(r"GET /api/v1/statement\S* as person: \.notes\[[01]]: ", "no longer names the open entries of other pools"),
-    Break(r"GET /api/v1/attention as admin: provider_unavailable\(\): '<absent>'", "a provider that a node lacks"),
-    Break(r"commands: quartermaster seat run: .*\.--linger\.default:", "add `--linger 5s`"),
-]
+BREAKS: list[Break] = []
 
 
 def find(difference: str) -> Break | None:

@@ -30,6 +30,7 @@ from released import (
     rules_14,
     rules_15,
     rules_16,
+    rules_17,
     surface,
     user_files,
 )
@@ -130,13 +131,16 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
             if finalize:
                 verdict.subject += "after finalizing: "
                 client.command(0, "cluster", "upgrade", "--finalize", "--yes")
+            # This comes first, because the other checks replace the vendors' licenses.
+            if release >= (0, 13):
+                rules_17.check(verdict.expect, client)
             rules_8.check(verdict.expect, client)
             if release >= (0, 5):
                 rules_9.check(verdict.expect, client)
             if release >= (0, 6):
                 rules_10.check(verdict.expect, client, release)
             if release >= (0, 7):
-                rules_11.check(verdict.expect, client)
+                rules_11.check(verdict.expect, client, release)
             if release >= (0, 9):
                 rules_13.check(verdict.expect, client)
             if release >= (0, 8):

@@ -30,6 +30,7 @@ from released import (
     rules_14,
     rules_15,
     rules_16,
+    rules_17,
     user_files,
 )
 
@@ -157,7 +158,7 @@ def run_history(client: Client) -> list[questions.Question]:
             client.wait_for_field("/api/v1/cluster", "day", f"{day_start:%Y-%m-%d}")
             day(client)
             user_files.watch(client, number)
-            for rules in (rules_8, rules_9, rules_10, rules_11, rules_12, rules_13, rules_14, rules_15, rules_16):
+            for rules in (rules_8, rules_9, rules_10, rules_11, rules_12, rules_13, rules_14, rules_15, rules_16, rules_17):
                 rules.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
@@ -171,6 +172,7 @@ def run_history(client: Client) -> list[questions.Question]:
         requests += rules_14.finish(client)
         requests += rules_15.finish(client)
         requests += rules_16.finish(client)
+        requests += rules_17.finish(client)
         requests += rules_12.finish(client)
         requests += rules_11.finish(client)
         requests += rules_10.finish(client)

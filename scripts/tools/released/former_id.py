@@ -60,7 +60,7 @@ def outage(client: Client) -> None:
         measure(client, slave)
 
 
-def check(expect: Expect, client: Client) -> None:
+def check(expect: Expect, client: Client, release: tuple[int, ...]) -> None:
     last = client.call(200, "GET", "/api/v1/cluster")["applied_seq"]
     for _ in range(2):
         user_files.command(client, "agent", "--config", "agent.toml", "--once", folder=configure(client, "current-id"))
@@ -76,4 +76,6 @@ def check(expect: Expect, client: Client) -> None:
 
     records = client.call(200, "GET", f"/api/v1/journal?after={last}&kind=report_notices")["records"]
     sent = [(event["slave"], event["bytes"]) for record in records for event in record["events"]]
-    expect("the release's unsent notice about existing content", [("former-id", BYTES["former-id"])], sent)
+    # Since 0.13, an epoch's name shows that the slave's other epoch has not measured the same files.
+    stored = [("former-id", BYTES["former-id"])] if release < (0, 13) else []
+    expect("the release's unsent notice about existing content", (True, stored), (bool(records), sent))

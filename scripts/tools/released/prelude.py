@@ -6,6 +6,7 @@ from testkit.client import PASSWORD, Client
 from testkit.clock import parse_clock
 from testkit.process import run
 
+from released import rewound_licenses
 from released.history import DAY
 from released.questions import Question, question
 
@@ -21,6 +22,7 @@ def live(client: Client) -> None:
     renewal(client)
     outage(client)
     zone(client)
+    rewound_licenses.after_start(client)
 
 
 def go_to(client: Client, when: str) -> None:
@@ -74,12 +76,14 @@ def wrong_clock(client: Client) -> None:
     """Moves the clock past the license's end, waits for a backup, and sets the time back."""
     go_to(client, "2026-03-24 10:00:00")
     client.report(SLAVE, 3, MB)
+    rewound_licenses.while_ahead(client)
     client.command(0, "settings", "set", "--backup-every", "6h")
     wait_until("a scheduled backup is made", lambda: client.call(200, "GET", "/api/v1/cluster")["backups"]["last_good"], 90)
     client.clock.set(parse_clock("2026-03-15 10:00:00"))
     client.wait_for_field("/api/v1/cluster", "must_set_time", True)
     client.command(0, "cluster", "time", "--accept", "--yes")
     client.command(0, "settings", "set", "--backup-every", "0")
+    rewound_licenses.after_rewind(client)
 
 
 def renewal(client: Client) -> None:

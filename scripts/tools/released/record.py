@@ -76,6 +76,9 @@ def record_responses(binary: Path, out: Path, requests: list[questions.Question]
             if delay:
                 # While there are leases, the node adds two records a second. Imitate a slow machine, which sees more of them.
                 time.sleep(2)
+                # The last position also depends on the number of steps in which a build adopts these rules.
+                client.call(200, "POST", "/api/v1/notices", {"notices": []})
+                client.check()
             runs.append(fixture.responses(requests))
 
     write_responses(binary, out, requests, runs)

@@ -44,11 +44,11 @@ def check_saved_members(expect: Expect, client: Client) -> None:
     expect("a pool that is read through a saved member", notices.POOL, pool["name"])
 
 
-def check(expect: Expect, client: Client) -> None:
+def check(expect: Expect, client: Client, release: tuple[int, ...]) -> None:
     """Checks that the release's state still determines the outcome of new requests."""
     shared_queue.check(expect, client)
     notices.check(expect, client)
     archive_agent.check(expect, client)
-    former_id.check(expect, client)
+    former_id.check(expect, client, release)
     check_saved_members(expect, client)
     expect("requests that depend on the state of rules 11", [], client.failures)

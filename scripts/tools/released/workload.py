@@ -17,9 +17,11 @@ from released import (
     rules_12,
     rules_13,
     rules_14,
+    settled_days,
     shared_queue,
     short_leases,
     surveys,
+    takeovers,
     unused_seats,
 )
 
@@ -110,10 +112,13 @@ class Workload:
         self.send_duplicates(client)
         self.accept_expiry(client)
 
+        self.correct_usage(client)
+        self.move_usage(client)
+
         # The latest release may still have the rules of the one before.
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 16:
-            self.correct_usage(client)
-            self.move_usage(client)
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 17:
+            self.settle_days(client)
+            self.renew_in_advance(client)
         client.check()
 
         for node in self.cluster.members:
@@ -215,6 +220,26 @@ class Workload:
         if len(self.moved) % 2 == 0:
             rows = correct(client, self.moved[-2], day, undo=True)
             expect_equal([row["moved_to"] for row in rows], [None], "the billed pool after the move was undone")
+
+    def settle_days(self, client: Client) -> None:
+        """Estimates a new slave's yesterday, replaces a part of that with a report, settles the day, and forgets the slave."""
+        name = f"settled-{self.rounds}"
+        day = yesterday(client)
+        gates.create_pool(client, 201, name)
+        client.report(f"{name}@relay", 1, 1)
+        correct(client, f"{name}@relay", day, set_bytes=500, index="main")
+        client.report(f"{name}@relay", 2, 200, time=f"{day}T12:00:00Z")
+
+        settled_days.settle(client, name, day, day)
+        client.call(204, "DELETE", f"/api/v1/slaves/{name}@relay")
+
+        pools = client.call(200, "GET", f"/api/v1/statement?from={day}&to={day}")["pools"]
+        expect_equal([pool["used_bytes"] for pool in pools if pool["name"] == name], [500], "the bill of the estimated day")
+
+    def renew_in_advance(self, client: Client) -> None:
+        """Installs a license that begins in a later year than that of the previous round."""
+        year = 2100 + self.rounds
+        takeovers.install_redis(client, f"waiting-{year}", f"{year}-01-01T00:00:00Z", f"{year + 1}-01-01T00:00:00Z", "first")
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""

@@ -1,7 +1,7 @@
 //! A program that was written against the latest release keeps working.
 
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
-#[path = "../../released/0.12/client.rs"]
+#[path = "../../released/0.13/client.rs"]
 mod program;
 
 use std::fs;

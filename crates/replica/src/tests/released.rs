@@ -12,7 +12,7 @@ use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15,
-    RULES_16,
+    RULES_16, RULES_17,
 };
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
@@ -122,6 +122,13 @@ async fn the_eleventh_releases_log_is_decided_again_record_by_record() {
 async fn the_twelfth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("0.12", RULES_16, 1285, "88261ea53f4b921eb129dd699661c791148a0907b5eb175bbcfd6e33950aada0").await;
+}
+
+/// This log also has licenses that begin between the right time and that of a wrong clock, which was then set back.
+#[tokio::test]
+async fn the_thirteenth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("0.13", RULES_17, 1338, "1333bc3ab839db75968297bf8de44e3ea00a917cf84845e08e7ea3b318bd565a").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.

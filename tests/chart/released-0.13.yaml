@@ -1,4 +1,4 @@
-# Every value of the 0.12 chart, in forms that it accepted. They must keep working.
+# Every value of the 0.13 chart, in forms that it accepted. They must keep working.
 replicas: 5
 image: registry.example/quartermaster:latest
 imagePullPolicy: Always
@@ -12,6 +12,7 @@ settings:
   extra_listen: ["[::]:9200"]
   backup_folder: /backups
   drop_when_full: false
+  hold_upgrade: true
   oidc: [{ name: ci, issuer: "https://ci.example", audience: "https://quartermaster.example" }]
 storage: { size: 70Gi, className: fast }
 rollout:
