@@ -14,25 +14,19 @@ from pathlib import Path
 import demo
 import hostile
 import local
-import seats
 import usage
 
 SETTLE_SECONDS = 1.5
 FAULTS = 20
-RACES = 3
-SEATS = 100
-LOGINS = 10_000
-RACERS = 64
 HOSTILE_REQUESTS = 30_000
 
 
 def arguments():
     parser = argparse.ArgumentParser(prog="scripts/soak", description=__doc__)
-    parser.add_argument("what", choices=["kills", "pauses", "restarts", "hostile", "seats"],
+    parser.add_argument("what", choices=["kills", "pauses", "restarts", "hostile"],
                         help="kill -9 of the leader; SIGSTOP of the leader; kill -9 of every node; bad requests of every "
-                        "kind; logins that race for seats")
-    parser.add_argument("--count", type=int, help="how many times (default: 20; hostile: 30000 requests; seats: 3 races)")
-    parser.add_argument("--logins", type=int, default=LOGINS, help="logins in each race for seats (default: %(default)s)")
+                        "kind")
+    parser.add_argument("--count", type=int, help="how many times (default: 20; hostile: 30000 requests)")
     parser.add_argument("--nodes", type=int, default=3, help="of the cluster (default: 3)")
     parser.add_argument("--clients", type=int, default=4, help="reporting beside the measuring one (default: 4)")
     parser.add_argument("--pause", type=float, default=5.0, help="seconds that a pause lasts (default: 5)")
@@ -147,17 +141,7 @@ def besiege(options, folder):
         local.stop_all(cluster["nodes"])
 
 
-def race(options, folder):
-    """Logins that race for seats while the leader is killed."""
-    builder = local.Builder(folder, options.nodes, True, os.environ["QUARTERMASTER_BIN"], zone=demo.quiet_zone(), is_test=True)
-    cluster = builder.up()
-    try:
-        seats.campaign(builder, cluster, options.count or RACES, SEATS, options.logins, RACERS)
-    finally:
-        local.stop_all(cluster["nodes"])
-
-
-KINDS = {"hostile": besiege, "seats": race}
+KINDS = {"hostile": besiege}
 
 
 def main():

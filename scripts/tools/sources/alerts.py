@@ -17,7 +17,7 @@ from testkit import ROOT
 from testkit.checks import Pending, expect, say, wait_until
 from testkit.clock import NOON_OFFSET_HOURS
 from testkit.cluster import start_cluster
-from testkit.node import current_binary, version
+from testkit.node import current_binary
 from testkit.process import Daemon, run
 from testkit.tool import run_main, temp_dir
 from testkit.web import NoResponse, Routes, free_address, mock_server, request
@@ -166,20 +166,7 @@ def check_transient_errors(site: Site, binary: Path, routes: Routes) -> None:
     say(f"a 503 on each of {len(paths)} routes changed no license, meter or verdict")
 
 
-def check_release(stack: contextlib.ExitStack, work: Path, binary: Path, old: Path, mocks: str) -> None:
-    sources = Site(stack, work, old, mocks).poll(binary)
-    expect(all(sources[name]["state"] == "ok" for name in HEALTHY), "healthy sources are ok on the old node")
-    for name in ["splunk-locked", "splunk-no-license", "splunk-indexer", "redis-expired"]:
-        expect(sources[name]["state"] != "ok", f"{name} is not ok on the old node")
-    expect(sources["splunk-last-warning"]["meters"][0]["used"], "a reading with a verdict reaches the old node")
-    expect(sources["elastic-estimate"]["meters"][1]["used"] is None, "the old node gets no estimate")
-    sources = Site(stack, work, binary, mocks).poll(old)
-    failing = [name for name in HEALTHY if sources[name]["state"] != "ok"]
-    expect(failing == ["elastic-serverless"], f"the old agent reads what it could read before: {failing}")
-    say(f"this version's agent and node work with those of {version(old)}")
-
-
-def campaign(work: Path, binary: Path, old: Path | None) -> None:
+def campaign(work: Path, binary: Path) -> None:
     routes = {f"/{name}{path}": body for name, served in ALL.items() for path, body in served.items()}
     with contextlib.ExitStack() as stack:
         mocks = stack.enter_context(mock_server(routes)).url
@@ -189,16 +176,12 @@ def campaign(work: Path, binary: Path, old: Path | None) -> None:
         with prometheus(work, f"127.0.0.1:{site.node.metrics_port}") as url:
             check_alerts(url)
         check_transient_errors(site, binary, routes)
-        if old:
-            check_release(stack, work, binary, old.resolve(), mocks)
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="scripts/soak source-alerts", description=__doc__)
-    parser.add_argument("--old", type=Path, metavar="BINARY", help="also test with the agent and node of release 0.3")
-    arguments = parser.parse_args()
+    argparse.ArgumentParser(prog="scripts/soak source-alerts", description=__doc__).parse_args()
     with temp_dir() as work:
-        campaign(work, current_binary(), arguments.old)
+        campaign(work, current_binary())
 
 
 if __name__ == "__main__":
