@@ -21,9 +21,6 @@ use super::session::{Cookie, SESSION};
 use super::url::Url;
 use super::view::{Block, Link, Page, Section, bare_page};
 
-/// The cookie with the provider, the secret and the destination of the latest attempt. Nodes of version 0.4 know only
-/// this one. Each attempt also has a copy of its own, so that several tabs can sign in at the same time.
-const LATEST_ATTEMPT: Cookie = Cookie("qm-oidc");
 /// Maximum time that a person has to sign in at the provider, in seconds.
 const MAX_ATTEMPT_S: u32 = 600;
 /// Maximum length of the URL to return to, so that the cookie stays within the 4 KiB that browsers accept.
@@ -49,7 +46,8 @@ fn attempt<'a>(cx: &'a Context, provider: &str, secret: &'a str) -> Option<Attem
     Some(Attempt { provider, secret, redirect: provider.settings.redirect(&cx.own_url()) })
 }
 
-/// Returns the name of the cookie for the attempt with this `state` parameter.
+/// Returns the name of the cookie for the attempt with this `state` parameter. It holds the provider, the secret and the
+/// destination. Each attempt has its own, so that several tabs can sign in at the same time.
 fn cookie_name(state: &str) -> String {
     format!("qm-oidc-{}", state.chars().filter(char::is_ascii_alphanumeric).take(12).collect::<String>())
 }
@@ -77,14 +75,10 @@ pub(super) async fn start(cx: &Context, head: &Head) -> Result<Response, Problem
     // The cookie's value is encoded like a query string.
     let saved =
         Url::page("").with("provider", name).with("secret", &secret).with("next", destination(head.param("next")));
-    let set_cookie = |cookie: Cookie<'_>| {
-        format!("{}; Max-Age={MAX_ATTEMPT_S}", cookie.set(is_plain_http(&attempt), &saved.query()))
-    };
+    let cookie = Cookie(&cookie_name(&attempt.state())).set(is_plain_http(&attempt), &saved.query());
 
     Ok(match attempt.start().await {
-        Ok(location) => redirect(&location)
-            .with("set-cookie", &set_cookie(LATEST_ATTEMPT))
-            .with("set-cookie", &set_cookie(Cookie(&cookie_name(&attempt.state())))),
+        Ok(location) => redirect(&location).with("set-cookie", &format!("{cookie}; Max-Age={MAX_ATTEMPT_S}")),
         Err(error) => failure_page(cx, head, error.into()),
     })
 }
@@ -92,9 +86,8 @@ pub(super) async fn start(cx: &Context, head: &Head) -> Result<Response, Problem
 /// Handles the browser's return from the provider.
 pub(super) async fn callback(cx: &Context, head: &Head) -> Response {
     let name = cookie_name(head.param("state").unwrap_or_default());
-    let cookies = [Cookie(&name), LATEST_ATTEMPT];
-    let cookie_value = cookies.iter().find_map(|cookie| cookie.get(head));
-    let saved = Url { pairs: cookie_value.and_then(split_query).unwrap_or_default(), ..Url::page("") };
+    let cookie = Cookie(&name);
+    let saved = Url { pairs: cookie.get(head).and_then(split_query).unwrap_or_default(), ..Url::page("") };
 
     let attempt = attempt(cx, saved.param("provider"), saved.param("secret"));
     let Some(attempt) = attempt.filter(|attempt| !attempt.secret.is_empty()) else {
@@ -102,19 +95,12 @@ pub(super) async fn callback(cx: &Context, head: &Head) -> Response {
         return failure_page(cx, head, OidcError::Rejected(message.to_owned()).into());
     };
 
-    let mut response = match sign_in(cx, head, &attempt).await {
+    let response = match sign_in(cx, head, &attempt).await {
         Ok(token) => redirect(destination(Some(saved.param("next"))))
             .with("set-cookie", &SESSION.set(is_plain_http(&attempt), &token)),
         Err(error) => failure_page(cx, head, error),
     };
-
-    // Clear only the cookies of the attempt that has ended. The others may belong to another tab.
-    if head.param("state") == Some(&attempt.state()) {
-        for cookie in cookies.iter().filter(|cookie| cookie.get(head) == cookie_value) {
-            response = response.with("set-cookie", &cookie.clear(is_plain_http(&attempt)));
-        }
-    }
-    response
+    response.with("set-cookie", &cookie.clear(is_plain_http(&attempt)))
 }
 
 /// Verifies the provider's response, and returns a new session token.

@@ -20,10 +20,14 @@ pub(super) struct Office {
 /// A browser that has been sent to the provider.
 struct Attempt {
     cookie: String,
-    /// The cookie that later attempts do not replace.
-    own_cookie: String,
     /// The parameters of the authorization request.
     asked: BTreeMap<String, String>,
+}
+
+impl Attempt {
+    fn cookie_name(&self) -> &str {
+        self.cookie.split('=').next().expect("a name")
+    }
 }
 
 fn cookie<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
@@ -78,23 +82,15 @@ impl Office {
             .header("location")
             .and_then(|url| url.strip_prefix(&format!("{}/auth?", self.provider.server.url)));
         let asked = BTreeMap::from_iter(split_query(query.expect("a redirect to the provider")).expect("a query"));
-        let (cookie, flags) =
-            cookie(&response, "__Host-qm-oidc").and_then(|line| line.split_once("; ")).expect("a cookie");
+        let (cookie, flags) = response.header("set-cookie").and_then(|line| line.split_once("; ")).expect("a cookie");
+        assert!(cookie.starts_with("__Host-qm-oidc-"), "{cookie}");
         assert_eq!(flags, "Path=/; Secure; HttpOnly; SameSite=Lax; Max-Age=600");
         let claims = with(self.provider.claims(&json!({"aud": "qm", "sub": "7", "nonce": asked["nonce"]})), claims);
         let tokens = json!({"id_token": self.provider.key.sign(&json!({}), &claims), "access_token": "access"});
         let user_info =
             with(json!({"sub": "7", "preferred_username": "jane", "groups": ["staff", "licensing"]}), user_info);
         self.provider.served().pages.extend([("/token", tokens), ("/me", user_info)]);
-        let own = response
-            .head
-            .lines()
-            .find_map(|line| line.strip_prefix("set-cookie: ").filter(|line| line.starts_with("__Host-qm-oidc-")));
-        Attempt {
-            cookie: cookie.to_owned(),
-            own_cookie: own.and_then(|line| line.split(';').next()).expect("a cookie").to_owned(),
-            asked,
-        }
+        Attempt { cookie: cookie.to_owned(), asked }
     }
 
     fn callback(&self, attempt: &Attempt) -> String {
@@ -115,7 +111,7 @@ fn a_person_starts_on_one_node_and_finishes_on_another_only_once() {
     let callback = office.callback(&attempt);
     let response = office.get(&callback, &attempt.cookie);
     assert_eq!((response.status, response.header("location")), (303, Some("/ui/pools")), "{response:?}");
-    assert_contains(cookie(&response, "__Host-qm-oidc").expect("the attempt ends"), "Max-Age=0");
+    assert_contains(cookie(&response, attempt.cookie_name()).expect("the attempt ends"), "Max-Age=0");
     let session = cookie(&response, "__Host-qm").and_then(|line| line.split(';').next()).expect("a session");
     assert_contains(&office.get("/ui/user?name=jane", session).text(), &office.provider.server.url);
 
@@ -148,7 +144,9 @@ fn responses_that_belong_to_another_sign_in_or_person_are_rejected() {
     let none = json!({});
     let (other, attempt) = (office.start("/ui/", &none, &none), office.start("//evil.example", &none, &none));
     let callback = office.callback(&attempt);
-    shows(&office.get(&callback, &other.cookie), 403, "parameter state");
+    shows(&office.get(&callback, &other.cookie), 403, "started in another browser");
+    let renamed = other.cookie.replace(other.cookie_name(), attempt.cookie_name());
+    shows(&office.get(&callback, &renamed), 403, "parameter state");
     shows(&office.get(&format!("{callback}.other"), &attempt.cookie), 403, "parameter iss");
     shows(&office.get(callback.split("&iss").next().expect("a path"), &attempt.cookie), 403, "parameter iss");
     shows(&office.get(&callback.replace("code=c0de", "error=access_denied"), &attempt.cookie), 403, "access_denied");
@@ -230,12 +228,12 @@ fn two_tabs_both_sign_in() {
         let attempt = office.start(next, &json!({}), &json!({}));
         (next, attempt, office.provider.served().pages["/token"].clone())
     });
-    let cookies = format!("{}; {}; {}", tabs[0].1.own_cookie, tabs[1].1.own_cookie, tabs[1].1.cookie);
+    let cookies = format!("{}; {}", tabs[0].1.cookie, tabs[1].1.cookie);
 
-    for ((next, attempt, tokens), cleared) in tabs.into_iter().zip([1, 2]) {
+    for (next, attempt, tokens) in tabs {
         office.provider.served().pages.insert("/token", tokens);
         let response = office.get(&office.callback(&attempt), &cookies);
-        assert_eq!((response.header("location"), response.head.matches("Max-Age=0").count()), (Some(next), cleared));
+        assert_eq!((response.header("location"), response.head.matches("Max-Age=0").count()), (Some(next), 1));
     }
 }
 
