@@ -93,7 +93,6 @@ struct PathState {
     trace: Vec<Sent>,
     clock_lag_ms: u64,
     is_announced: bool,
-    is_version_0_6: bool,
 }
 
 impl Path {
@@ -107,7 +106,6 @@ impl Path {
             trace: Vec::new(),
             clock_lag_ms: 0,
             is_announced: false,
-            is_version_0_6: false,
         };
         Arc::new(Path { state: Mutex::new(state) })
     }
@@ -126,11 +124,6 @@ impl Path {
     /// Makes [`ADDRESSES`] those that the nodes announce. Otherwise, they are those of load balancers.
     pub fn announce_addresses(&self) {
         self.lock().is_announced = true;
-    }
-
-    /// Makes the client behave like version 0.6, which knows nothing about returning unused seats.
-    pub fn act_as_version_0_6(&self) {
-        self.lock().is_version_0_6 = true;
     }
 
     /// Gives this share of the requests a random fault.
@@ -187,17 +180,7 @@ impl Path {
         fault
     }
 
-    async fn carry(
-        &self,
-        address: usize,
-        mut message: Message,
-        connect_by: Instant,
-    ) -> Result<reqwest::Response, Failure> {
-        let is_version_0_6 = self.lock().is_version_0_6;
-        if is_version_0_6 {
-            message.headers.remove("quartermaster-seat");
-        }
-
+    async fn carry(&self, address: usize, message: Message, connect_by: Instant) -> Result<reqwest::Response, Failure> {
         let fault = self.next_fault(address, &message);
         match fault {
             Some(Fault::ConnectionRefused) => return Err(Failure::NotConnected("connection refused".to_owned())),
@@ -215,9 +198,6 @@ impl Path {
 
         let cluster = self.lock().cluster.clone();
         let mut response = cluster.serve(message).await;
-        if is_version_0_6 {
-            response = response.map(|body| String::from_utf8_lossy(&body).replace("keeps_places", "unknown").into());
-        }
         // A cluster in memory has only one member.
         if self.lock().is_announced
             && let Some(nodes) = response.headers_mut().get_mut("quartermaster-nodes")

@@ -25,7 +25,6 @@ const LOSSES: [Fault; 5] = [
 fn lose_first_address(entrance: Entrance, fault: Fault) -> String {
     let job = |duration| JobPlan {
         user: USERS[0],
-        is_version_0_6: false,
         submitted: 0,
         types: &["solver"],
         wait: Some(2_000),

@@ -139,8 +139,7 @@ impl Job {
             is_inverted = held.clone().any(|claim| claim.seat_type > awaited);
 
             // A job that has stepped aside before may stand firm, or it could starve.
-            is_hoarding = !self.plan.is_version_0_6
-                && !self.facts.stepped_aside_for.contains(&awaited)
+            is_hoarding = !self.facts.stepped_aside_for.contains(&awaited)
                 && held.next().is_some()
                 && !is_first(&queue::wait_reason(&state.seats, &state.seats.queue_entries[&id], state.now));
         }

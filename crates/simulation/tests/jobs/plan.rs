@@ -48,7 +48,6 @@ impl Capacity {
 #[derive(Debug, Clone)]
 pub(crate) struct JobPlan {
     pub(crate) user: &'static str,
-    pub(crate) is_version_0_6: bool,
     pub(crate) submitted: u64,
     pub(crate) types: &'static [&'static str],
     pub(crate) wait: Option<u64>,
@@ -204,7 +203,6 @@ impl JobPlan {
         let preparation = pick(random, &[1, 1, 5, 45]);
         JobPlan {
             user: USERS[0],
-            is_version_0_6: false,
             submitted: random.u64(..=20 * index as u64),
             types: pick(random, kinds),
             wait: if random.u8(..4) == 0 { pick(random, &[None, Some(300)]) } else { Some(LONG_WAIT) },
@@ -222,7 +220,6 @@ impl JobPlan {
         let longest = pick(random, &[2, 10, 60, 90]);
         JobPlan {
             user: pick(random, &USERS),
-            is_version_0_6: random.u8(..4) == 0,
             submitted: random.u64(..60),
             types,
             wait: if random.u8(..3) == 0 { pick(random, &[None, None, Some(5)]) } else { Some(LONG_WAIT) },

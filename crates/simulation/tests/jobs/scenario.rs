@@ -27,7 +27,6 @@ impl Outcome {
 pub(crate) fn job(user: &'static str, types: &'static [&'static str], submitted: u64) -> JobPlan {
     JobPlan {
         user,
-        is_version_0_6: false,
         submitted,
         types,
         wait: Some(LONG_WAIT),

@@ -95,9 +95,6 @@ impl Site {
             if job.entrance != Entrance::LoadBalancer {
                 path.announce_addresses();
             }
-            if job.is_version_0_6 {
-                path.act_as_version_0_6();
-            }
 
             let mut job = Job::new(number, job.clone(), path);
             job.facts.was_cut_off = plan.fault_percent > 0;
