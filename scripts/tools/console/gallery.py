@@ -50,11 +50,13 @@ class Gallery:
 
     def flexnet(self, client: Client) -> None:
         """Adds a FlexNet feature and a bound seat type, which the demo lacks, and inspects their pages."""
+        desks = [{"state": "checked_out", "name": name, "seats": seats} for name, seats in (("desk-1", 4), ("desk-2", 3))]
         reading = {
             "kind": "flexnet",
             "licenses": [],
             "meters": [{"name": "sim", "unit": "seats", "daily": False, "limit": 10, "used": 7}],
-            "holders": {"interval_ms": 180_000, "hosts": {"sim": {"desk-1": 4, "desk-2": 3}}},
+            "holders": {"interval_ms": 180_000, "hosts": {}},
+            "survey": {"holders": {"sim": desks}},
         }
         client.call(200, "PUT", "/api/v1/seats/sim/binding", {"source": "eda", "feature": "sim", "spare": 1})
         client.call(204, "POST", "/api/v1/sources/eda/readings", reading)

@@ -238,8 +238,9 @@ def test_a_job_waits_outside_the_queue_at_a_limit(customer: Customer) -> None:
 def test_a_job_does_not_start_on_an_overcommitted_seat(customer: Customer) -> None:
     def report(used: int) -> None:
         meter = {"name": "sim", "unit": "seats", "daily": False, "limit": 1, "used": used}
-        holders = {"interval_ms": 180_000, "hosts": {"sim": {"desk": used} if used else {}}}
-        reading = {"kind": "flexnet", "licenses": [], "meters": [meter], "holders": holders}
+        survey = {"holders": {"sim": [{"state": "checked_out", "name": "desk", "seats": used}] if used else []}}
+        holders = {"interval_ms": 180_000, "hosts": {}}
+        reading = {"kind": "flexnet", "licenses": [], "meters": [meter], "holders": holders, "survey": survey}
         customer.call("POST", f"sources/{customer.name}/readings", reading)
 
     customer.call("PUT", f"seats/{customer.name}/binding", {"source": customer.name, "feature": "sim", "spare": 0})

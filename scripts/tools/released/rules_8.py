@@ -65,7 +65,8 @@ def read_server(client: Client, outside: int) -> None:
         "kind": "flexnet",
         "licenses": [],
         "meters": meters,
-        "holders": {"interval_ms": 180_000, "hosts": {"sim": {"ci-1": 2}}},
+        "holders": {"interval_ms": 180_000, "hosts": {}},
+        "survey": {"age_ms": 30_000, "holders": {"sim": [{"state": "checked_out", "name": "ci-1", "seats": 2}]}},
         "verdict": {"messages": [{"severity": "WARN", "text": "1 of 3 servers is down", "needs_attention": True}]},
     }
     client.call(204, "POST", "/api/v1/sources/eda/readings", reading, "eda-agent")

@@ -13,11 +13,16 @@ use super::fixture::PASSWORD;
 
 const SECOND: u64 = 1_000;
 
-/// Reports as an agent of version 0.4 does.
+/// Reports the feature `simulator`. `hosts` has the seats by host.
 pub(super) async fn read(estate: &Estate, issued: u64, used: u64, hosts: Value) {
     let meters = [json!({"name": "simulator", "unit": "seats", "daily": false, "limit": issued, "used": used})];
-    let holders = json!({"interval_ms": 10 * SECOND, "hosts": {"simulator": hosts}});
-    let reading = json!({"kind": "flexnet", "licenses": [], "meters": meters, "holders": holders});
+    let hosts = hosts.as_object().expect("an object").iter();
+    let holders =
+        Value::from_iter(hosts.map(|(name, seats)| json!({"state": "checked_out", "name": name, "seats": seats})));
+    let reading = json!({
+        "kind": "flexnet", "licenses": [], "meters": meters, "holders": {"interval_ms": 10 * SECOND, "hosts": {}},
+        "survey": {"age_ms": 10 * SECOND / 6, "holders": {"simulator": holders}},
+    });
     estate.ask(204, "POST sources/eda/readings", reading).await;
 }
 
@@ -213,4 +218,13 @@ async fn a_new_type_does_not_inherit_the_rules_of_a_removed_one() {
     estate.ask(204, "DELETE seats/sim/binding", json!({})).await;
     let sim = bind(&estate, 200, "sim", 0).await;
     assert_eq!((&sim["kept"], &sim["rules"]["per_user"]), (&json!(0), &Value::Null));
+}
+
+#[tokio::test]
+async fn a_reading_with_holders_needs_a_survey() {
+    let estate = bound(2, 0).await;
+    let holders = json!({"interval_ms": 10 * SECOND, "hosts": {"simulator": {"desk": 1}}});
+    let reading = json!({"kind": "flexnet", "licenses": [], "meters": [], "holders": holders});
+    let response = estate.ask(400, "POST sources/eda/readings", reading).await;
+    assert!(response["error"]["message"].to_string().contains("must also contain `survey`"), "{response}");
 }

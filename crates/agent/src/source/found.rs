@@ -18,7 +18,7 @@ pub(super) struct Findings {
     pub(super) verdict: SourceVerdict,
     /// True if a part of the verdict could not be read this time, so that the cluster must keep the previous one.
     pub(super) is_verdict_partial: bool,
-    /// The hosts that hold seats, if the source was read with a status program.
+    /// The interval of the readings, if the source was read with a status program.
     pub(super) holders: Option<SourceHolders>,
     /// The details from a status program such as `lmstat`: each holder of seats, and whether the output was complete.
     pub(super) survey: Option<SourceSurvey>,

@@ -1,23 +1,34 @@
 //! The agent runs status programs such as `lmstat`, and parses their output.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use quartermaster_client::types::{SourceProblem, SourceState};
+use quartermaster_client::types::{Holding, SourceProblem, SourceState};
 use quartermaster_testkit::{Command, temp_dir};
 use serde_json::json;
 
-use crate::source::status::output::Status;
+use crate::source::status::output::{Feature, Status};
 use crate::{CheckedSource, check_sources, flexnet, rlm};
 
 const LMSTAT: &str = include_str!("status_samples/lmstat.txt");
 const LMSTAT_I: &str = include_str!("status_samples/lmstat-i.txt");
 const RLMSTAT: &str = include_str!("status_samples/rlmstat.txt");
 
+/// Returns the checked-out seats by host, without those whose host is unclear.
+fn hosts(feature: &Feature) -> BTreeMap<&str, u64> {
+    let mut hosts = BTreeMap::new();
+    for holder in feature.holders.iter().filter(|holder| holder.state == Holding::CheckedOut && !holder.name.is_empty())
+    {
+        *hosts.entry(holder.name.as_str()).or_default() += holder.seats;
+    }
+    hosts
+}
+
 fn summary(status: &Status) -> Vec<String> {
     let features = status.features.iter();
-    features.map(|(name, one)| format!("{name} {:?} of {:?} {:?}", one.used, one.issued, one.hosts())).collect()
+    features.map(|(name, one)| format!("{name} {:?} of {:?} {:?}", one.used, one.issued, hosts(one))).collect()
 }
 
 #[test]
@@ -33,7 +44,7 @@ fn lmstat_headings_give_the_counts_and_holders_give_the_hosts() {
     }
     let two_servers = flexnet::parse(&format!("{LMSTAT}{}", LMSTAT.replace("27000@", "28000@"))).unwrap();
     let simulator = &two_servers.features["simulator"];
-    assert_eq!((simulator.used, simulator.issued, simulator.hosts()["ci-2"]), (Some(54), Some(80), 4));
+    assert_eq!((simulator.used, simulator.issued, hosts(simulator)["ci-2"]), (Some(54), Some(80), 4));
 }
 
 #[test]
@@ -219,7 +230,7 @@ async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
     assert_eq!((&report["meters"][0]["used"], &report["meters"][0]["limit"]), (&json!(20), &json!(40)));
     assert_eq!(report["meters"].as_array().unwrap().len(), 1);
     assert!(report["licenses"][1]["expires"].as_str().unwrap().starts_with("2099-12-31T15:00:00"), "{report}");
-    assert_eq!(report["holders"]["hosts"]["simulator"]["ci-2"], 2);
+    assert_eq!(report["holders"], json!({"interval_ms": 30_000, "hosts": {}}));
     let holders = &report["survey"]["holders"]["simulator"];
     assert_eq!(holders[6], json!({"state": "queued", "seats": 1, "name": "ci-4"}));
     assert_eq!(holders[7], json!({"state": "reserved", "seats": 7, "name": "GROUP verification"}));

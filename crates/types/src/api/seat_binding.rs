@@ -45,13 +45,13 @@ pub struct SeatBinding {
     pub withheld: u64,
 }
 
-/// The hosts that hold the features of a source. The cluster compares them with the sessions of bound seat types.
+/// Marks a reading as one that bound seat types can use. Its `survey` lists the holders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SourceHolders {
     /// The time until the next reading, in milliseconds. A reading is stale after three intervals.
     pub interval_ms: u64,
-    /// The number of seats in use, by feature and host. Seats whose host is unknown are omitted.
+    /// Ignored. Agents before 0.14 repeat the hosts of the survey here.
     pub hosts: BTreeMap<String, BTreeMap<String, u64>>,
 }

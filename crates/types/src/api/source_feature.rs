@@ -65,14 +65,15 @@ pub struct SourceSurvey {
 }
 
 impl SourceReading {
-    /// Returns the reading without its survey, for a node that has rejected it. Reservations then count as in use. A
-    /// partial reading fails, because it would remove the history of the missing features.
+    /// Returns the reading without its survey, for a node that has rejected it. Reservations then count as in use, and
+    /// bound seat types ignore it. A partial reading fails, because it would remove the history of the missing features.
     #[must_use]
     pub fn without_survey(mut self) -> SourceReading {
         let Some(survey) = self.survey.take() else { return self };
+        self.holders = None;
         if survey.partial {
             let problem = Some(SourceProblem::Error);
-            return SourceReading { licenses: None, meters: None, verdict: None, holders: None, problem, ..self };
+            return SourceReading { licenses: None, meters: None, verdict: None, problem, ..self };
         }
 
         for meter in self.meters.iter_mut().flatten() {

@@ -28,7 +28,7 @@ pub struct SourceReading {
     /// other reading clears it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SourceVerdict>,
-    /// The hosts that hold seats. Bound seat types only use readings that have this field.
+    /// The interval of the readings. Bound seat types only use readings that have this field and `survey`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holders: Option<SourceHolders>,
     /// The details of a reading that has `holders`. Its meters then count only the seats that are checked out.

@@ -255,7 +255,8 @@ async fn a_source_page_shows_licenses_usage_and_history() {
 #[tokio::test]
 async fn a_features_page_shows_its_holders() {
     let desk = Desk::new().await;
-    let report = r#"{"kind": "rlm", "licenses": [], "holders": {"interval_ms": 30000, "hosts": {"a": {"<i>desk": 4}}},
+    let report = r#"{"kind": "rlm", "licenses": [], "holders": {"interval_ms": 30000, "hosts": {}},
+        "survey": {"holders": {"a": [{"state": "checked_out", "name": "<i>desk", "seats": 4}]}},
         "meters": [{"name": "a", "unit": "seats", "daily": false, "limit": 5, "used": 4}]}"#;
     assert_eq!(desk.cluster.ask_as("admin", "POST", "/api/v1/sources/eda/readings", report).await.0, 204);
     for (page, words) in [

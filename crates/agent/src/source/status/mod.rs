@@ -15,9 +15,8 @@ use std::time::Duration;
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
-use quartermaster_core::domain::seat::binding::{MAX_HOSTS_PER_READING, UNIT};
-use quartermaster_core::domain::stored::words::Word;
+use quartermaster_core::domain::name::MAX_NAME_CHARS;
+use quartermaster_core::domain::seat::binding::UNIT;
 use quartermaster_types::api::{
     FeatureHolder, Holding, Severity, SourceHolders, SourceKind, SourceLicense, SourceMessage, SourceProblem,
     SourceSurvey, Timestamp,
@@ -110,7 +109,7 @@ impl StatusProgram {
 
         let has_dates = self.add_dates(&mut features).await;
         add_meters_and_licenses(&mut findings, &features, zone);
-        findings.holders = Some(hosts(&features, self.config.interval));
+        findings.holders = Some(SourceHolders { interval_ms: millis(self.config.interval), hosts: BTreeMap::new() });
         findings.survey = Some(SourceSurvey {
             partial: outage.is_some(),
             lacks_dates: !has_dates,
@@ -227,21 +226,6 @@ fn add_meters_and_licenses(findings: &mut Findings, features: &BTreeMap<String, 
 fn end_of(day: Date, zone: &TimeZone) -> Option<Timestamp> {
     let end = zone.to_timestamp(day.tomorrow().ok()?.at(0, 0, 0, 0)).ok()?;
     Some(Timestamp::from_millis(u64::try_from(end.as_millisecond()).unwrap_or(0)))
-}
-
-/// Returns the checked-out seats by feature and host, up to the limit that nodes of version 0.4 accept. Newer nodes use
-/// the survey instead.
-fn hosts(features: &BTreeMap<String, Feature>, interval: Duration) -> SourceHolders {
-    let all = features.iter().flat_map(|(name, feature)| {
-        let valid =
-            feature.hosts().into_iter().filter(|(host, _)| check_text(Word::HOST, host, MAX_NAME_CHARS).is_ok());
-        valid.map(move |(host, seats)| (tidy(name), host, seats))
-    });
-    let mut hosts: BTreeMap<String, BTreeMap<String, u64>> = BTreeMap::new();
-    for (feature, host, seats) in all.take(MAX_HOSTS_PER_READING) {
-        hosts.entry(feature).or_default().insert(host, seats);
-    }
-    SourceHolders { interval_ms: millis(interval), hosts }
 }
 
 /// Returns the holders in the form in which they may leave this machine.

@@ -54,19 +54,6 @@ pub struct Feature {
 pub type Expiries = BTreeMap<Option<Date>, Option<u64>>;
 
 impl Feature {
-    /// Returns the checked-out seats by host. Seats whose host is unclear are omitted.
-    #[must_use]
-    pub fn hosts(&self) -> BTreeMap<String, u64> {
-        let mut hosts: BTreeMap<String, u64> = BTreeMap::new();
-        for holder in
-            self.holders.iter().filter(|holder| holder.state == Holding::CheckedOut && !holder.name.is_empty())
-        {
-            let sum = hosts.entry(holder.name.clone()).or_default();
-            *sum = sum.saturating_add(holder.seats);
-        }
-        hosts
-    }
-
     /// Returns the number of seats in use without the idle reservations, if it is known.
     #[must_use]
     pub fn checked_out(&self) -> Option<u64> {

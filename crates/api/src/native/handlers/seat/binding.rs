@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holders};
+use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count};
 use quartermaster_core::domain::seat::types::SeatType;
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue, queue};
 use quartermaster_core::domain::state::State;
@@ -83,21 +83,6 @@ pub(in crate::native) fn shown(state: &State, seat_type: &Name, bound: &BoundTyp
         queued: evidence.queued,
         withheld: evidence.withheld,
     }
-}
-
-/// Returns the hosts that hold a source's bound features, or `None` if no feature is bound. The holders of other
-/// features are dropped, so that they are not replicated.
-pub(in crate::native) fn holders(
-    state: &State,
-    source: &str,
-    mut reported: schema::SourceHolders,
-) -> Option<Box<Holders>> {
-    let features = state.seats.bindings.of_source(source).map(|(_, bound)| {
-        let hosts = reported.hosts.remove(bound.binding.feature.as_str()).unwrap_or_default();
-        (bound.binding.feature.clone(), hosts.into_iter().map(|(host, seats)| (Name::from(host), seats)).collect())
-    });
-    let hosts: Vec<_> = features.collect();
-    (!hosts.is_empty()).then(|| Box::new(Holders { interval_ms: reported.interval_ms, hosts }))
 }
 
 /// Returns all problems of bound types.

@@ -33,7 +33,6 @@ use quartermaster_presentation::refusal_messages::truncate;
 
 use super::accounting::period;
 use super::list::{self, Rows};
-use super::seat::binding;
 use super::{Call, Result, bad_body, done, missing};
 use crate::native::schema;
 use crate::native::schema::{SourceKind, SourceProblem};
@@ -45,7 +44,7 @@ const DEFAULT_DAYS: u32 = 30;
 /// Maximum size of a reading. It must fit 5,000 features with their renewals and holders.
 const MAX_READING_BYTES: usize = 16 << 20;
 
-/// Stores an agent's reading of a source. Parts that the cluster's rules version cannot store are dropped.
+/// Stores an agent's reading of a source.
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, MAX_READING_BYTES).await?;
     let mut report: schema::SourceReading = schema::read(&body)?;
@@ -53,7 +52,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         return Err(bad_body("a reading with `survey` must also contain `holders`"));
     }
 
-    // A successful reading with `holders` is stored as a survey. The field `survey` only adds optional details.
+    // A successful reading with `holders` is stored as a survey.
     let is_survey = report.holders.is_some() && report.problem.is_none();
     if !is_survey {
         report = report.without_survey();
@@ -96,9 +95,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
     let verdict = verdict.map(verdict::stored).filter(|new| *new != *previous);
 
-    // Holders get here only if the reading failed. They are kept for the features that a seat type is bound to.
-    let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
-    let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders };
+    let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders: None };
     call.submit(Command::Source(command), &body).await.map(|_| done())
 }
 

@@ -33,9 +33,9 @@ pub(in crate::native) async fn submit(
     let source = Name::from(call.path_param(0));
     let state = Arc::clone(&call.view().state);
     let stored = state.sources.get(&source).cloned().unwrap_or_default();
-    let hosts = report.holders.ok_or_else(|| bad_body("`holders` is missing"))?;
-    let interval_ms = hosts.interval_ms;
-    let details = report.survey.unwrap_or_else(|| of_older_agent(hosts));
+    let (Some(schema::SourceHolders { interval_ms, .. }), Some(details)) = (report.holders, report.survey) else {
+        return Err(bad_body("a reading with `holders` must also contain `survey`"));
+    };
 
     // A run may have seen only some features, so it is merged with the stored description instead of replacing it.
     let observed = FeatureObservation {
@@ -90,14 +90,6 @@ pub(in crate::native) async fn submit(
         }
     }
     amended.map(|()| response)
-}
-
-/// Version 0.4 sends only hosts. Its program is assumed to have taken a sixth of the interval, or 5 seconds by default.
-fn of_older_agent(all: schema::SourceHolders) -> SourceSurvey {
-    let holder =
-        |(name, seats)| FeatureHolder { state: schema::Holding::CheckedOut, name, seats, ..FeatureHolder::default() };
-    let holders = all.hosts.into_iter().map(|(feature, hosts)| (feature, hosts.into_iter().map(holder).collect()));
-    SourceSurvey { age_ms: all.interval_ms / 6, holders: holders.collect(), ..SourceSurvey::default() }
 }
 
 /// Returns as many holders as a source can have. A checkout that is left out is still part of its feature's value, but a
