@@ -26,6 +26,7 @@ pub mod recording;
 mod seeds;
 mod threads;
 mod wait;
+pub mod wal;
 pub mod world;
 
 pub use command::{Command, Process};

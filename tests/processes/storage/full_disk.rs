@@ -5,6 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use quartermaster_testkit::wal::{FIRST_MARK, use_first_mark};
 use quartermaster_testkit::{Signal, assert_contains, require, wait_for, wait_for_text};
 use serde_json::json;
 
@@ -100,10 +101,11 @@ fn the_first_restart_needs_no_room_for_a_copy_of_the_log() {
     let mut cluster = Cluster::licensed(1);
     report(&cluster, 1..201);
     let Some(disk) = SmallDisk::under(&mut cluster.nodes[0]) else { return };
+    use_first_mark(&cluster.nodes[0].data.join("promise"));
     let has_first_mark = |cluster: &Cluster| {
         let mut mark = [0; 8];
         File::open(cluster.nodes[0].data.join("promise")).unwrap().read_exact(&mut mark).unwrap();
-        mark == *b"qmprom01"
+        mark == FIRST_MARK
     };
 
     disk.leave(12);

@@ -68,7 +68,7 @@ pub struct VoteSync {
 pub struct LogOptions {
     /// Cache limit in bytes. Entries that are only in the WAL stay in memory even if they exceed it.
     pub cache_bytes: usize,
-    /// True to use the WAL format with a random record marker, which version 0.1 cannot read.
+    /// True to give an old WAL a random mark. Only a node does so, because offline commands must not rewrite the file.
     pub is_wal_marked: bool,
     /// Interval at which old entries are moved to the database even if the WAL has room.
     pub move_interval: Duration,

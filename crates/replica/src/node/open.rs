@@ -91,7 +91,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
     let log = LogStore::open(
         &dirs.log(),
         &dirs.wal(),
-        LogOptions { is_wal_marked: options.is_upgraded, on_sync: options.on_sync.clone(), ..LogOptions::default() },
+        LogOptions { is_wal_marked: true, on_sync: options.on_sync.clone(), ..LogOptions::default() },
     )?;
     snapshot::clear(&dirs.snapshots()).map_err(StartError::other)?;
 

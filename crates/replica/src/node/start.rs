@@ -86,9 +86,6 @@ pub struct Options {
     pub holds_upgrade: bool,
     /// The threads that read the state.
     pub readers: Readers,
-    /// True if the cluster has adopted newer rules than version 0.1 supports, so that version's file formats are no
-    /// longer needed.
-    pub is_upgraded: bool,
     /// Called with the duration of each sync of the log.
     pub on_sync: Option<SyncObserver>,
     /// Called with the active rules version before any record of those rules reaches the database.

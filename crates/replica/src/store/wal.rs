@@ -27,8 +27,8 @@
 //! | any | payload |
 //! | 4 | CRC-32 of all of the above |
 //!
-//! The mark is `qmprom01` as long as version 0.1 may have to read the file. [`Wal::marked`] replaces it with random
-//! bytes, so that data sent by a client can never be mistaken for a record.
+//! The mark is random, so that data sent by a client can never be mistaken for a record. Earlier releases created the
+//! file with the mark `qmprom01`, which [`Wal::marked`] replaces.
 //!
 //! If the sequence numbers have a gap, the segments before it have been released. A record that a crash left half
 //! written was never acknowledged and is ignored. It cannot damage another record, because no two records share a page.
@@ -55,7 +55,7 @@ const WHAT: &str = "write-ahead log";
 const COPY_EXTENSION: &str = "new";
 /// The magic bytes at the start of each record.
 type Mark = [u8; 8];
-/// The mark that version 0.1 reads.
+/// The mark with which releases before 0.14 created the file.
 const FIRST_MARK: Mark = *b"qmprom01";
 /// Records are padded to a multiple of this, so that writing one never touches another on disk.
 const PAGE_BYTES: usize = 4096;
@@ -132,18 +132,20 @@ impl Wal {
     /// # Errors
     /// Fails if the file exists already, or cannot be written.
     pub fn create(path: &Path, shape: Shape, payload: &[u8]) -> Result<Self, StoreError> {
-        let mut wal = Self::empty(path, shape, FIRST_MARK)?;
+        let mut wal = Self::empty(path, shape)?;
         wal.append(0, |pages| pages.extend_from_slice(payload))?;
         wal.sync_new()?;
         Ok(wal)
     }
 
-    /// Creates a file without a record.
-    fn empty(path: &Path, shape: Shape, mark: Mark) -> Result<Self, StoreError> {
+    /// Creates a file with a random mark, and without a record.
+    fn empty(path: &Path, shape: Shape) -> Result<Self, StoreError> {
         let error = |error: io::Error| match error.kind() {
             io::ErrorKind::AlreadyExists => StoreError::Exists { what: WHAT, path: path.to_owned() },
             _ => StoreError::system(WHAT, path, "create", &error),
         };
+        let mut mark = Mark::default();
+        rand::fill(&mut mark).map_err(|failed| error(io::Error::other(failed)))?;
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(path).map_err(error)?;
         file.set_len(shape.file_bytes()).map_err(error)?;
 
@@ -161,7 +163,7 @@ impl Wal {
     }
 
     /// Gives the file a random mark if it still has the original one, by copying the live records to a new file that
-    /// replaces it. Version 0.1 cannot read the result. Call this before the file is [replayed](Wal::replay).
+    /// replaces it. Call this before the file is [replayed](Wal::replay).
     ///
     /// If the disk has no room for the copy, the file keeps its mark until a later start.
     ///
@@ -183,9 +185,7 @@ impl Wal {
             return Ok(self);
         }
 
-        let mut mark = FIRST_MARK;
-        rand::fill(&mut mark).map_err(|failed| error("replace")(io::Error::other(failed)))?;
-        let mut copy = Self::empty(&path, self.shape, mark)?;
+        let mut copy = Self::empty(&path, self.shape)?;
 
         let mut bytes = vec![0; self.shape.segment_bytes];
         for segment in &self.live {

@@ -227,7 +227,6 @@ pub(crate) fn default_options(id: u64, dir: &Path, address: &str) -> Options {
         newest_rules: NEWEST_RULES,
         holds_upgrade: false,
         readers: readers(id),
-        is_upgraded: false,
         on_sync: None,
         on_rules: None,
         certificates: Arc::default(),

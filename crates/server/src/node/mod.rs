@@ -361,7 +361,6 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
         holds_upgrade: config.hold_upgrade,
         flush_policy: FlushPolicy { drop_when_full: config.drop_when_full, ..FlushPolicy::default() },
         readers,
-        is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),
         on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),
         on_rules: Some(Arc::new(rules_version_recorder(config.data_dir.clone()))),
         certificates: Arc::clone(&certificates.status),

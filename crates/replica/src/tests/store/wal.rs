@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use proptest::collection::vec;
 use proptest::prelude::{any, proptest};
+use quartermaster_testkit::wal::{FIRST_MARK, use_first_mark};
 use tempfile::TempDir;
 
 use crate::store::{Shape, StoreError, Wal};
@@ -229,10 +230,12 @@ fn a_damaged_record_before_complete_ones_is_refused() {
 fn a_record_inside_a_payload_does_not_count() {
     let (_other_dir, other, mut later) = small();
     later.append(0, put(b"one")).and_then(|()| later.append(0, put(b"evil"))).expect("it is written");
+    use_first_mark(&other);
     let evil = &fs::read(other).expect("the file")[2 * PAGE..3 * PAGE];
     let (_dir, path, mut wal) = small();
     let payload = [&[0; PAGE - HEAD], evil].concat();
     wal.append(0, put(&payload)).expect("it is written");
+    use_first_mark(&path);
     assert_eq!(found(&path), [b"nothing".to_vec(), payload]);
 }
 
@@ -244,6 +247,7 @@ fn a_marked_file_holds_the_same_records_and_takes_more() {
         wal.release(0);
     }
     wal.append(0, put(b"last")).expect("it is written");
+    use_first_mark(&path);
     let before = found(&path);
     fs::write(path.with_extension("new"), "left by a crash").expect("it is written");
 
@@ -251,7 +255,7 @@ fn a_marked_file_holds_the_same_records_and_takes_more() {
     assert_eq!((marked.lsn(), found(&path)), (wal.lsn(), before.clone()));
     let first = fs::read(&path).expect("the file");
     let mut again = Wal::open(&path, Shape::SMALL).and_then(Wal::marked).expect("it has a mark");
-    assert!(!first.starts_with(b"qmprom01") && first == fs::read(&path).expect("the file"));
+    assert!(!first.starts_with(&FIRST_MARK) && first == fs::read(&path).expect("the file"));
     again.append(0, put(b"more")).expect("it is written");
     assert_eq!(found(&path), [before, vec![b"more".to_vec()]].concat());
 }
@@ -260,10 +264,9 @@ fn a_marked_file_holds_the_same_records_and_takes_more() {
 fn a_clients_bytes_in_a_half_written_record_never_count_in_a_marked_file() {
     let (_other_dir, other, mut later) = small();
     later.append(0, put(b"one")).and_then(|()| later.append(0, put(b"evil"))).expect("it is written");
+    use_first_mark(&other);
     let evil = &fs::read(other).expect("the file")[2 * PAGE..3 * PAGE];
-    let (_dir, path, wal) = small();
-    drop(wal);
-    let mut marked = Wal::open(&path, Shape::SMALL).and_then(Wal::marked).expect("it gets a mark");
+    let (_dir, path, mut marked) = small();
     marked.append(0, put(&[&[0; PAGE - HEAD], evil].concat())).expect("it is written");
     change(&path, |bytes| bytes[PAGE..2 * PAGE].fill(0));
     assert_eq!(found(&path), [b"nothing"]);
