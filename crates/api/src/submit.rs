@@ -85,9 +85,6 @@ impl Call {
     /// # Errors
     /// Fails if the command is refused, or this node cannot serve it.
     pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
-        let rules = self.view.as_ref().map_or(OLDEST_SERVED_RULES, |view| view.state.rules);
-        // Clear the fields that an older cluster cannot store, if they would change nothing.
-        command.adapt_to(rules);
         debug_assert!(
             self.route.is_versioned == VersionedObject::of(&command).is_some()
                 || !self.route.path.starts_with("/api/v1/"),

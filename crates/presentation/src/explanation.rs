@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Returns the rows with each license's display name in place of its label. Nodes before 0.8 send only the label.
+/// Returns the rows with each license's display name in place of its label.
 #[must_use]
 pub fn with_display_names(rows: &[Value]) -> Vec<Value> {
     let mut rows = rows.to_vec();

@@ -14,7 +14,9 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS: list[Break] = []
+BREAKS = [
+    Break(r".*tracks_(agents|unmatched_watches)", "`tracks_agents` and `tracks_unmatched_watches`"),
+]
 
 
 def find(difference: str) -> Break | None:

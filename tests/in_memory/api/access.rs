@@ -53,21 +53,6 @@ async fn a_new_password_needs_a_choice_only_if_there_are_other_tokens() {
 }
 
 #[tokio::test]
-async fn older_rules_keep_the_tokens_and_refuse_to_end_them() {
-    let estate = site(RULES_16).await;
-    let token = create(&estate, json!({"user": "ann"})).await;
-    for end_tokens in [Value::Null, false.into()] {
-        estate.ask(204, "PUT users/ann/password", json!({"password": PASSWORD, "end_tokens": end_tokens})).await;
-    }
-
-    let body = json!({"password": "another long password", "end_tokens": true}).to_string();
-    let (status, text) = estate.cluster.ask_as("admin", "PUT", "/api/v1/users/ann/password", &body).await;
-    assert!(status >= 400 && text.contains("token revoke"), "{text}");
-    assert!(works(&estate, &token).await);
-    estate.ask_as("ann", 200, "GET whoami", json!({})).await;
-}
-
-#[tokio::test]
 async fn an_operators_seat_token_only_serves_its_seat() {
     for (rules, status) in [(RULES_16, 200), (RULES_17, 403)] {
         let estate = site(rules).await;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper::HeaderMap;
 use quartermaster_api::{Context, Limits};
-use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES, RULES_16};
 use quartermaster_replica::Replica;
 use quartermaster_system::identity::CurrentSigner;
 use serde_json::{Value, json};
@@ -426,7 +426,7 @@ async fn neither_a_move_nor_an_unchanged_figure_hides_further_reports() {
 
 #[tokio::test]
 async fn reports_in_any_pool_replace_an_estimate_unless_older_rules_have_stored_it() {
-    for (rules, expected) in [(NEWEST_RULES, [json!(30), json!(10)]), (OLDEST_SERVED_RULES, [json!(50), json!(10)])] {
+    for (rules, expected) in [(NEWEST_RULES, [json!(30), json!(10)]), (RULES_16, [json!(50), json!(10)])] {
         let estate = add_typo(Estate::under(rules)).await;
         estate.at(DAY);
         let today = "2026-11-23";
@@ -448,7 +448,7 @@ async fn reports_in_any_pool_replace_an_estimate_unless_older_rules_have_stored_
 
 #[tokio::test]
 async fn late_usage_blocks_no_correction_and_its_removal_withdraws_no_warning() {
-    for (rules, status) in [(NEWEST_RULES, 200), (OLDEST_SERVED_RULES, 400)] {
+    for (rules, status) in [(NEWEST_RULES, 200), (RULES_16, 400)] {
         let estate = add_typo(Estate::under(rules)).await;
         estate.run_until(5 * DAY);
         let report = json!({"slave": "s2", "sequence": 9, "time": "2026-11-22T12:00:00Z", "rows": [{"bytes": 9_000}]});

@@ -36,8 +36,8 @@ async fn a_reporter_learns_the_state_of_each_pool_without_adding_a_record() {
         },
         "slaves": {"web@new": "web", "db@a": REST},
         "patterns": {"*": REST, "shop@*": "shop", "web@*": "web", "web@eu-*": "eu"},
-        "denied": [], "tracks_agents": true,
-        "unknown_slaves": ["db@a", "web@new"], "tracks_unmatched_watches": true,
+        "denied": [],
+        "unknown_slaves": ["db@a", "web@new"],
         "late_usage": {"zone": "UTC", "final_before": "2026-11-19T00:00:00.000Z", "unsent_at": "2026-11-22T10:00:00.000Z"},
     });
     assert_eq!(headroom(&estate, "agent", &["web@new", "db@a"]).await, expected);

@@ -1,7 +1,7 @@
 //! The status of a refused report, and who is exempt from the checks for conflicts and future times.
 
 use hyper::HeaderMap;
-use quartermaster_core::domain::state::{RULES_16, RULES_17};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use serde_json::{Value, json};
 
 use super::estate::Estate;
@@ -31,7 +31,7 @@ fn report(sequence: u64, bytes: u64, time: Option<&str>) -> Value {
 
 #[tokio::test]
 async fn only_a_lone_report_that_is_refused_gets_an_error_status() {
-    for rules in [RULES_16, RULES_17] {
+    for rules in [OLDEST_SERVED_RULES, NEWEST_RULES] {
         let estate = Estate::under(rules);
         assert_eq!(send(&estate, "usage", None, &report(1, 5, None)).await, "200 accepted");
         assert_eq!(send(&estate, "usage", None, &report(1, 5, None)).await, "200 duplicate");
@@ -50,8 +50,12 @@ async fn only_a_lone_report_that_is_refused_gets_an_error_status() {
 #[tokio::test]
 async fn an_agent_is_exempt_on_both_routes_but_a_command_that_asks_for_the_nodes_is_not() {
     let callers = [(None, false), (Some((NODES, "members")), false), (Some((NODES, "?")), true)];
-    for (rules, path) in [(RULES_16, "usage"), (RULES_16, "usage/late"), (RULES_17, "usage"), (RULES_17, "usage/late")]
-    {
+    for (rules, path) in [
+        (OLDEST_SERVED_RULES, "usage"),
+        (OLDEST_SERVED_RULES, "usage/late"),
+        (NEWEST_RULES, "usage"),
+        (NEWEST_RULES, "usage/late"),
+    ] {
         for (header, is_agent) in callers {
             let estate = Estate::under(rules);
             let mut found = Vec::new();
@@ -60,7 +64,7 @@ async fn an_agent_is_exempt_on_both_routes_but_a_command_that_asks_for_the_nodes
                 found.push(send(&estate, path, header, &json!({"reports": [item]})).await);
             }
 
-            let expected = if is_agent || rules == RULES_16 {
+            let expected = if is_agent {
                 ["200 accepted", "200 duplicate", "200 accepted"]
             } else {
                 ["200 accepted", "200 conflict", "200 too_new"]

@@ -183,7 +183,6 @@ async fn a_range_settles_every_entry_of_its_pool_and_its_days() {
     ] {
         assert_eq!(adjust_web(&estate, bytes, fields.clone()).await, status, "{fields}");
     }
-    assert_eq!(adjust_web(&site(OLDEST_SERVED_RULES, 0).await, 0, range("web", "2026-12-01")).await, 409);
 }
 
 #[tokio::test]
@@ -228,8 +227,6 @@ async fn a_forgotten_slave_keeps_a_closed_line_until_figures_or_reports_cover_it
 #[tokio::test]
 async fn a_dead_hosts_days_take_one_estimate_which_its_backlog_replaces() {
     let days = ("2026-11-29", "2026-12-01");
-    assert_eq!(set(&site(OLDEST_SERVED_RULES, 7).await, "web-2", days, Some(300)).await, 409);
-
     let estate = site(NEWEST_RULES, 7).await;
     let billed = async || statement(&estate).await["used_bytes"].clone();
     assert_eq!(set(&estate, "web-2", ("2026-11-28", "2026-12-01"), Some(300)).await, 400);

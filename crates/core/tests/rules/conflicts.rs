@@ -165,13 +165,9 @@ fn agents_and_older_rules_refuse_neither_conflicts_nor_future_times() {
 fn the_mark_of_an_agent_is_only_sent_under_the_new_rules() {
     for mut agent in Reporter::both(RULES_17, true) {
         let command = agent.command(vec![report(SLAVE, 4, 40)]);
-        let mut intent = agent.world.intent(agent.world.admin(), None, command);
+        let intent = agent.world.intent(agent.world.admin(), None, command);
         assert_eq!(Intent::decode(&intent.encode(RULES_17)).expect("an intent").command, intent.command);
         assert_eq!(intent.command.spec().since.map(|feature| feature.rules), Some(RULES_17));
-
-        intent.command.adapt_to(RULES_16);
-        agent.is_agent = false;
-        assert_eq!(intent.command, agent.command(vec![report(SLAVE, 4, 40)]));
     }
 }
 

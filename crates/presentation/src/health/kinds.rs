@@ -146,7 +146,6 @@ kinds! {
             .rest("more problems of agents: #")
             .listed_by("see all agents", "agent list")
             .alerts(&["AgentFailing", "AgentSilent"]);
-        OLD_AGENTS = Kind::new("old_agents", NOTE, "An agent of 0.4 ignores a gate's settings. Nodes no longer report this");
     }
 
     "Seats" {

@@ -42,10 +42,9 @@ pub fn next_upgrade_step(cluster: &Cluster, time: impl Fn(Timestamp) -> String) 
         return Some(format!("start or remove the nodes that are down: {down}"));
     }
 
-    // The member that was upgraded last decides. Nodes of the previous release do not count their time.
+    // The member that was upgraded last decides.
     let last = cluster.members.iter().min_by_key(|member| member.running_ms)?;
-    let Some(running_ms) = last.running_ms else { return Some(format!("all nodes are upgraded; run {FINALIZE}")) };
-    let due = cluster.time.millis().saturating_add(millis(FINALIZE_AFTER).saturating_sub(running_ms));
+    let due = cluster.time.millis().saturating_add(millis(FINALIZE_AFTER).saturating_sub(last.running_ms?));
     Some(format!(
         "all nodes are upgraded. The upgrade finalizes itself at about {}, when {} has run for {} days, and cannot be \
         rolled back after that. To finalize now, run {FINALIZE}",
@@ -85,7 +84,7 @@ mod tests {
 
     fn upgraded(id: u64, days: u64) -> Member {
         let running_ms = Some(days * DAY_MS);
-        Member { name: format!("n{id}"), applied_seq: Some(7), newest_rules: Some(17), running_ms, ..Member::default() }
+        Member { name: format!("n{id}"), applied_seq: Some(7), newest_rules: Some(18), running_ms, ..Member::default() }
     }
 
     fn old(id: u64, rules: u32) -> Member {
@@ -106,13 +105,13 @@ mod tests {
     fn an_upgrade_says_when_it_finalizes_or_what_holds_it_and_warns_after_30_days() {
         for (second, words) in [
             (upgraded(2, 2), "finalizes itself at about day 105, when n2 has run for 7 days"),
-            (old(2, 16), "upgrade the remaining nodes: n2"),
+            (old(2, 17), "upgrade the remaining nodes: n2"),
             (Member { down_since: Some(Timestamp::from_millis(1)), ..upgraded(2, 9) }, "nodes that are down: n2"),
             (Member { name: "n2".to_owned(), ..Member::default() }, "nodes that are down: n2"),
             (Member { holds_upgrade: true, ..upgraded(2, 9) }, "hold_upgrade is set on n2"),
         ] {
             for (days, expected) in [(29, Severity::Info), (30, Severity::Warn)] {
-                let (severity, step) = listed(16, [upgraded(1, days), second.clone()]).unwrap();
+                let (severity, step) = listed(17, [upgraded(1, days), second.clone()]).unwrap();
                 assert!(severity == expected && step.contains(words), "{days} days: {severity}, {step}");
             }
         }
@@ -120,17 +119,17 @@ mod tests {
 
     #[test]
     fn a_finalized_cluster_is_quiet_even_with_a_hold() {
-        assert_eq!(listed(17, [upgraded(1, 40), Member { holds_upgrade: true, ..upgraded(2, 40) }]), None);
-        assert_eq!(listed(16, [old(1, 16), old(2, 16)]), None);
+        assert_eq!(listed(18, [upgraded(1, 40), Member { holds_upgrade: true, ..upgraded(2, 40) }]), None);
+        assert_eq!(listed(17, [old(1, 17), old(2, 17)]), None);
     }
 
     #[test]
     fn only_rules_below_the_previous_release_are_a_problem() {
         let found = |rules| problems(&cluster(rules, [upgraded(1, 0), old(2, rules)]), |time| time.to_string());
-        assert_eq!(found(15), ["node n1 accepts no writes before rules version 16 is active"]);
-        assert_eq!(found(16), [""; 0]);
+        assert_eq!(found(16), ["node n1 accepts no writes before rules version 17 is active"]);
+        assert_eq!(found(17), [""; 0]);
 
         let says_to_stop = |rules| listed(rules, [upgraded(1, 0), old(2, rules)]).unwrap().1.contains("stop all nodes");
-        assert_eq!([says_to_stop(15), says_to_stop(16)], [true, false]);
+        assert_eq!([says_to_stop(16), says_to_stop(17)], [true, false]);
     }
 }

@@ -10,7 +10,6 @@ use quartermaster_types::api::{License, LicenseState, Term};
 
 use super::original::{Original, end_ms};
 use super::own::{STACK, check_not_for_program};
-use super::refusals::NOT_BEGUN;
 use super::{Input, Obstacle, ObstacleKind, Outcome, Skipped, UnsignedLicense, name_and_id};
 
 /// The user's decisions about the obstacles of a plan.
@@ -56,7 +55,7 @@ impl<'a> Step<'a> {
     pub fn skipped(&self) -> Option<Skipped> {
         let Original { file, terms, .. } = &self.original;
         let outlasted_by = self.outlasted_by.map(|old| old.id.clone());
-        let is_warning = outlasted_by.is_some() || terms.skip == Some(NOT_BEGUN);
+        let is_warning = outlasted_by.is_some();
         terms.skip.map(|reason| Skipped { outlasted_by, is_warning, ..Skipped::new(file, terms, reason) })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Only the cluster knows what has been revoked, so it is asked before a plan's obstacles are decided.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quartermaster_core::signing::SignError;
 use quartermaster_types::api::{LicenseWarnings, LicenseWarningsQuery};
@@ -13,29 +13,21 @@ use super::{Plan, UnsignedLicense};
 /// The number of licenses that the API judges together.
 pub const MAX_JUDGED: usize = 100;
 
-pub(super) const NOT_BEGUN: &str = "it has not begun, and cannot be installed in advance until the cluster's upgrade is finalized; import it again then";
-
 /// A request for `POST /api/v1/license-warnings` about some of a plan's new copies.
 pub struct Inquiry {
     pub query: LicenseWarningsQuery,
     ids: Vec<String>,
 }
 
-/// The reasons for skipping copies, by their ids.
+/// The ids of the copies that have been revoked.
 #[derive(Default)]
-pub struct Refusals(BTreeMap<String, &'static str>);
+pub struct Refusals(BTreeSet<String>);
 
 impl Refusals {
     /// Takes in the response to an inquiry. Any other refusal fails the import when its copy is checked.
     pub fn add(&mut self, inquiry: &Inquiry, response: &LicenseWarnings) {
-        for refusal in &response.refused {
-            let reason = match refusal.code.as_str() {
-                "license_revoked" => "it has been revoked",
-                "license_not_yet_valid" => NOT_BEGUN,
-                _ => continue,
-            };
-            self.0.extend(inquiry.ids.get(refusal.index).map(|id| (id.clone(), reason)));
-        }
+        let revoked = response.refused.iter().filter(|refusal| refusal.code == "license_revoked");
+        self.0.extend(revoked.filter_map(|refusal| inquiry.ids.get(refusal.index)).cloned());
     }
 }
 
@@ -51,8 +43,8 @@ impl Plan<'_> {
 
     pub fn skip_refused(&mut self, refusals: &Refusals) {
         for step in &mut self.steps {
-            if let Some(reason) = step.new.as_ref().and_then(|new| refusals.0.get(&new.id)) {
-                step.skip(reason);
+            if step.new.as_ref().is_some_and(|new| refusals.0.contains(&new.id)) {
+                step.skip("it has been revoked");
             }
         }
     }

@@ -1,6 +1,5 @@
 //! Usage that only the host knows to be missing, and how it reaches the statement.
 
-use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use quartermaster_testkit::world::DAY_MS;
@@ -66,20 +65,6 @@ fn a_denied_host_is_listed_in_the_pool_of_its_user_until_its_usage_is_billed() {
         site.settle();
         assert_eq!((site.bills()["www"].values().sum::<u64>(), listed(&site)), (3_000, vec![]), "{scope}");
     }
-}
-
-#[test]
-fn a_denial_under_a_former_scope_ends_once_the_upgrade_is_finalized() {
-    let mut site = team_site(OLDEST_SERVED_RULES, "www-3", Style::PLAIN);
-    site.hosts[0].write(1_000);
-    site.hosts[0].run(60);
-    site.ask("PATCH users/agent", json!({"slave": "www-*"}));
-    site.settle();
-    assert_eq!(listed(&site).len(), 1);
-
-    site.cluster.run(Command::UpgradeRules { rules: NEWEST_RULES });
-    site.settle();
-    assert_eq!(listed(&site), [Value::Null; 0]);
 }
 
 #[test]

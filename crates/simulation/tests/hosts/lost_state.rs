@@ -93,7 +93,7 @@ fn jobs_that_share_a_slave_or_a_host_are_billed_in_full() {
 
             let second_bytes = if second_directory == "first" { 700 } else { 300 };
             assert_eq!(site.total(), 700 + second_bytes);
-            assert_eq!(site.overlaps(), Vec::from_iter((rules != NEWEST_RULES).then_some(second_bytes)));
+            assert_eq!(site.overlaps(), [0; 0]);
         }
     }
 }

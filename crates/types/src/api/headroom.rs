@@ -42,18 +42,12 @@ pub struct Headroom {
     pub patterns: BTreeMap<String, String>,
     /// The requested slaves that the user may not report for. They are omitted from `slaves`.
     pub denied: Vec<String>,
-    /// True if the cluster accepts check-ins from agents.
-    #[serde(default)]
-    pub tracks_agents: bool,
     /// Present if the cluster accepts `POST /api/v1/usage/late`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_usage: Option<LateUsageTerms>,
     /// The keys of `slaves` that have never reported, or were forgotten.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown_slaves: Option<Vec<String>>,
-    /// True if the cluster accepts the notice that an agent's watches match no file.
-    #[serde(default)]
-    pub tracks_unmatched_watches: bool,
 }
 
 /// What a reporter needs to know in order to date its usage and to report it late.

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::license::Format::{self, Immuta, Native, Nuix, Splunk};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::state::{RULES_16, RULES_17};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_17};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::{self, claims::ClaimsFile, keys::SigningKey};
 use serde_json::{Value, json};
@@ -193,7 +193,7 @@ async fn use_that_would_not_fit_warns_until_the_expiry_or_another_acceptance() {
 
 #[tokio::test]
 async fn an_acceptance_covers_only_a_shortage_that_existed_at_that_moment() {
-    for (rules, before, warns) in [(RULES_17, 1, true), (RULES_17, 3, false), (RULES_16, 1, false)] {
+    for (rules, before, warns) in [(RULES_17, 1, true), (RULES_17, 3, false), (NEWEST_RULES, 1, true)] {
         let site = Site::under(rules).await;
         let old = site.install(Splunk, term(Splunk, 2, "2025-12-13", EXPIRES)).await;
         site.install(Splunk, term(Splunk, 2, EARLY, LATER)).await;

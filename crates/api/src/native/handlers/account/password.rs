@@ -26,7 +26,7 @@ pub(in crate::native) async fn set(call: &mut Call) -> Result {
     };
 
     let (view, actor) = (call.view(), &call.caller().actor);
-    let is_undecided = request.end_tokens.is_none() && view.state.rules.decides_tokens_with_password();
+    let is_undecided = request.end_tokens.is_none();
     if is_undecided {
         let is_sender = |token: &Token| matches!(actor.credential, Credential::Token { id, .. } if id == token.id);
         let tokens = view.state.accounts.tokens.of_user(&name);

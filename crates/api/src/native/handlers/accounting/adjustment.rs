@@ -4,7 +4,7 @@
 //! adjustment for the same day, pool and index, and 0 bytes removes it. The checks here catch likely mistakes before
 //! the command is submitted.
 
-use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage, Adjustment};
+use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::accounting::settlement::{Days, SettleUsage};
 use quartermaster_core::domain::accounting::{correction, figure};
 use quartermaster_core::domain::command::Command;
@@ -37,7 +37,7 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     };
     check_fields(state, &request, days)?;
     if request.settle == Some(true) {
-        let command = settlement(state, adjust, days);
+        let command = Command::SettleUsage(SettleUsage { days, pool: adjust.pool });
         return call.submit(command, &body).await.map(|_| done());
     }
 
@@ -52,8 +52,7 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
 
     let has_corrections =
         correction::effects(state, day, day).any(|effect| name_of(state, effect.target.pool) == request.pool);
-    let is_undo = request.settle == Some(false) && state.rules.has_settlements();
-    let command = if is_undo { Command::UndoAdjustment } else { Command::AdjustUsage };
+    let command = if request.settle == Some(false) { Command::UndoAdjustment } else { Command::AdjustUsage };
     call.submit(command(Box::new(adjust)), &body).await?;
     if !has_corrections {
         return Ok(done());
@@ -75,23 +74,6 @@ fn check_fields(state: &State, request: &NewAdjustment, days: Days) -> Result<()
         return Ok(());
     };
     Err(bad_body(problem))
-}
-
-/// Returns the command that settles these days, and changes no amount.
-fn settlement(state: &State, request: AdjustUsage, days: Days) -> Command {
-    if state.rules.has_settlements() || days.from != days.to {
-        return Command::SettleUsage(SettleUsage { days, pool: request.pool });
-    }
-
-    // Under older rules, any adjustment settles its day, and one of 0 bytes would remove an existing one.
-    let mut of_day = adjustment::between(state, days.from, days.to);
-    let existing = of_day.find(|one| one.target.pool.map(|_| &one.pool_name) == request.pool.as_ref());
-    Command::AdjustUsage(Box::new(match existing {
-        Some(Adjustment { target, bytes, reason, .. }) => {
-            AdjustUsage { index: target.index.clone(), bytes: *bytes, reason: reason.clone(), ..request }
-        }
-        None => request,
-    }))
 }
 
 /// Returns the request's reason, which statements will show.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::slave::transient::host_of;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
@@ -54,9 +53,6 @@ fn settle_with(state: &State, shortfall: &Shortfall<'_>) -> Option<String> {
         // Settling the days of a retired host would have to be repeated for each bill.
         MissingReason::Silent if state.slaves.get(slave).is_some_and(|slave| is_silent(state, slave)) => {
             with_name("quartermaster slave forget", slave, "")
-        }
-        MissingReason::Silent if !state.rules.has_settlements() => {
-            with_name("quartermaster agent forget", host_of(slave).unwrap_or(slave), "")
         }
         _ => settle_command(state, shortfall.pool(state), shortfall.days.into()),
     })

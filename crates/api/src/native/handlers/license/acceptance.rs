@@ -63,8 +63,8 @@ fn command(call: &Call, ids: Vec<LicenseId>) -> Result<Command> {
     }
 
     let coverage = Coverage::new(state);
-    let short = || licenses.iter().map(|license| (license.id, coverage.short(license))).collect();
-    Ok(Command::AcceptExpiry { short: state.rules.records_shortages().then(short), licenses: ids, undo: false })
+    let short = licenses.iter().map(|license| (license.id, coverage.short(license))).collect();
+    Ok(Command::AcceptExpiry { short: Some(short), licenses: ids, undo: false })
 }
 
 fn installed<'a>(state: &'a State, ids: &[LicenseId]) -> Vec<&'a License> {

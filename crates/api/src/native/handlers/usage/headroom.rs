@@ -66,7 +66,6 @@ fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Respo
         slaves: slaves.collect(),
         patterns: headroom.patterns.into_iter().map(|(pattern, pool)| (pattern, pool.name.to_string())).collect(),
         denied: headroom.denied,
-        tracks_agents: state.rules.has_gates(),
         late_usage: state.rules.has_late_usage().then(|| schema::LateUsageTerms {
             zone: state.settings.zone.to_string(),
             final_before: state.calendar.starts[MAX_LATE_DAYS].into(),
@@ -76,6 +75,5 @@ fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Respo
             unsent_at: state.now.into(),
         }),
         unknown_slaves: Some(unknown_slaves),
-        tracks_unmatched_watches: state.rules.tracks_unmatched_watches(),
     })
 }

@@ -4,7 +4,6 @@ use quartermaster_core::domain::accounting::correction::{self, SlaveDay};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_presentation::health::option;
-use quartermaster_replica::needs_upgrade;
 use quartermaster_types::quantity::volume;
 
 use super::selection::pool_text;
@@ -25,9 +24,7 @@ pub(super) fn check_range(
     }
 
     let Some((SlaveDay { day, slave, .. }, highest)) = usage.iter().max_by_key(|(_, bytes)| *bytes) else {
-        // Older rules would bill a backlog on top of all of these days.
-        let is_allowed = from == to || state.rules.keeps_set_figures();
-        return if is_allowed { Ok(()) } else { Err(needs_upgrade("estimating a range of days").into()) };
+        return Ok(());
     };
     let equal_days =
         usage.iter().filter(|(_, bytes)| bytes == highest).count() + if *highest == 0 { empty_days } else { 0 };
