@@ -7,13 +7,14 @@
 use std::hint::black_box;
 use std::time::Instant;
 
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::projection::accounting::demand;
-use quartermaster_core::projection::accounting::statement::{self, Period, split};
+use quartermaster_core::projection::accounting::statement::{self, split};
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::world::{DAY_MS, START, World, stamp};
 
@@ -71,7 +72,7 @@ fn main() {
     }
     let closed = closing(&mut state, DAYS);
     timed("closing a day", || evolve(&mut state, &closed));
-    let period = Period { from, to: state.calendar.today.back(1) };
+    let period = Days { from, to: state.calendar.today.back(1) };
     assert_eq!(period.volume_days(&state).count() as u64, DAYS);
 
     let costs = timed("statement with shares and costs", || {

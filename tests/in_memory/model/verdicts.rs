@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::account::user::UserCommand;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
@@ -14,7 +15,6 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::demand::PastDemand;
-use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::of_loss;
 use quartermaster_core::projection::license::expiry::Coverage;
 use quartermaster_core::projection::usage::UsageHistory;
@@ -202,7 +202,7 @@ impl Run {
         let past = PastDemand::new(
             state,
             &UsageHistory::default(),
-            Period { from: state.calendar.today.back(DAYS), to: state.calendar.today.back(1) },
+            Days { from: state.calendar.today.back(DAYS), to: state.calendar.today.back(1) },
         );
         let coverage = Coverage::new(state);
         self.expiring.each_ref().map(|license| of_loss(&past, &coverage, license, coverage.losses(license)[0], None))

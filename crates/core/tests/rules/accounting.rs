@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use quartermaster_core::domain::accounting::adjustment::{AdjustUsage, Adjustment, Target};
 use quartermaster_core::domain::accounting::correction::{Author, CorrectUsage, SlaveDay, UsageCorrected};
 use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::accounting::withdrawal::{Meter, Withdrawal};
 use quartermaster_core::domain::accounting::{MAX_DAYS, MAX_ROWS};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
@@ -15,10 +16,10 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::time::{Day, Moment};
-use quartermaster_core::projection::accounting::statement::{Period, SeatDays, split};
+use quartermaster_core::projection::accounting::statement::{SeatDays, split};
 use quartermaster_testkit::world::{DAY_MS, World, seats};
 
-const ALWAYS: Period = Period { from: Day(0), to: Day(u32::MAX) };
+const ALWAYS: Days = Days { from: Day(0), to: Day(u32::MAX) };
 
 pub(crate) fn sample_command() -> Command {
     let adjust = AdjustUsage { day: Day(7), pool: Some("web".into()), index: None, bytes: -5, reason: "typo".into() };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use quartermaster_core::codec;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::engine::ledger::Ledger;
@@ -20,7 +21,6 @@ use quartermaster_core::domain::state::{NEWEST_RULES, RULES_11};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::PastDemand;
-use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict::of_quota;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::world::{DAY_MS, World, report};
@@ -175,7 +175,7 @@ fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
         world.run(world.admin(), check_in("h", gate));
         world.pass();
         let today = world.ledger.state.calendar.today;
-        let past = PastDemand::new(&world.ledger.state, &UsageHistory::default(), Period { from: today, to: today });
+        let past = PastDemand::new(&world.ledger.state, &UsageHistory::default(), Days { from: today, to: today });
         assert_eq!(of_quota(&past, "enterprise", 100).result.as_str(), expected);
     }
 }

@@ -17,6 +17,35 @@ pub const DENIED_SUBJECT_PREFIX: &str = "the usage of ";
 /// The beginning of the subject of an `unreadable` notice about a growing file that only looks like a rotated log.
 pub const UNCOUNTED_SUBJECT_PREFIX: &str = "uncounted file ";
 
+/// What a notice is about. Agents express that in the first words of its subject.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoticeSubject {
+    /// A log file, or a directory of them.
+    Path,
+    /// A counter of a log shipper.
+    Counter,
+    /// Watches that match no file.
+    UnmatchedWatches,
+    /// A slave that the agent's user may not report for.
+    DeniedSlave,
+    /// A growing file that only looks like a rotated log.
+    UncountedFile,
+}
+
+impl NoticeSubject {
+    /// Classifies the subject of a notice.
+    #[must_use]
+    pub fn of(subject: &str) -> NoticeSubject {
+        match subject {
+            UNMATCHED_WATCHES_SUBJECT => NoticeSubject::UnmatchedWatches,
+            _ if subject.starts_with(COUNTER_SUBJECT_PREFIX) => NoticeSubject::Counter,
+            _ if subject.starts_with(DENIED_SUBJECT_PREFIX) => NoticeSubject::DeniedSlave,
+            _ if subject.starts_with(UNCOUNTED_SUBJECT_PREFIX) => NoticeSubject::UncountedFile,
+            _ => NoticeSubject::Path,
+        }
+    }
+}
+
 string_enum! {
     /// The reason why a slave lacks data.
     pub enum MissingReason {
@@ -40,12 +69,13 @@ impl MissingReason {
     /// and another program's log looks like one that was meant to be watched.
     #[must_use]
     pub fn is_loss(self, subject: &str) -> bool {
+        let subject = NoticeSubject::of(subject);
         match self {
             MissingReason::Silent | MissingReason::Forgotten => false,
             MissingReason::Unreadable => {
-                subject != UNMATCHED_WATCHES_SUBJECT && !subject.starts_with(UNCOUNTED_SUBJECT_PREFIX)
+                !matches!(subject, NoticeSubject::UnmatchedWatches | NoticeSubject::UncountedFile)
             }
-            MissingReason::Gap => !subject.starts_with(COUNTER_SUBJECT_PREFIX),
+            MissingReason::Gap => subject != NoticeSubject::Counter,
             MissingReason::Missed | MissingReason::Other => true,
         }
     }
@@ -93,7 +123,7 @@ impl MissingData {
         let detail = self.detail.as_deref().unwrap_or_default();
         match self.reason {
             MissingReason::Silent => "it has stopped reporting, so data may be missing".to_owned(),
-            MissingReason::Unreadable if path.starts_with(DENIED_SUBJECT_PREFIX) => {
+            MissingReason::Unreadable if NoticeSubject::of(path) == NoticeSubject::DeniedSlave => {
                 format!("{path} is refused: {detail}")
             }
             MissingReason::Unreadable if self.is_loss() => format!("cannot read {path}: {detail}"),

@@ -11,10 +11,11 @@ use quartermaster_types::api::DayState;
 
 use super::day_state;
 use super::missing_data::{self, Shortfall};
-use super::statement::{Period, SeatDays};
+use super::statement::SeatDays;
 use super::unreported::{self, Unreported};
 use crate::domain::accounting::demand::{self, DayDemand};
 use crate::domain::accounting::seats::Unit;
+use crate::domain::accounting::settlement::Days;
 use crate::domain::accounting::withdrawal::Meter;
 use crate::domain::accounting::{figure, volume};
 use crate::domain::name::Name;
@@ -29,7 +30,7 @@ pub struct Records(BTreeMap<Day, Vec<Arc<DayDemand>>>);
 
 impl Records {
     #[must_use]
-    pub fn new(state: &State, period: Period) -> Records {
+    pub fn new(state: &State, period: Days) -> Records {
         let archived = period.recent_days(state).map(|day| (day, state.accounting.demand.on(day).cloned().collect()));
         let mut days: BTreeMap<Day, Vec<_>> = archived.collect();
         if let Some(today) = days.get_mut(&state.calendar.today) {
@@ -79,7 +80,7 @@ pub struct StackDay {
 /// The daily usage in a period.
 pub struct PastDemand<'a> {
     pub state: &'a State,
-    pub period: Period,
+    pub period: Days,
     pub records: Records,
     /// The days with any data, for the stacks that exist or were used.
     pub stacks: BTreeMap<Name, Vec<StackDay>>,
@@ -94,7 +95,7 @@ pub struct PastDemand<'a> {
 
 impl<'a> PastDemand<'a> {
     #[must_use]
-    pub fn new(state: &'a State, usage: &UsageHistory, period: Period) -> PastDemand<'a> {
+    pub fn new(state: &'a State, usage: &UsageHistory, period: Days) -> PastDemand<'a> {
         let records = Records::new(state, period);
         let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
@@ -132,7 +133,7 @@ impl<'a> PastDemand<'a> {
 }
 
 /// Returns the daily volume of each stack. All lists have the same days, so one index addresses a day in each of them.
-pub(in crate::projection) fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
+pub(in crate::projection) fn stacks(state: &State, period: Days) -> BTreeMap<Name, Vec<StackDay>> {
     // Every stack starts out with an idle entry for each day that has data.
     let has_data = |day: &Day| volume::exists(state, *day) || figure::changes(state, *day, *day).next().is_some();
     let idle_day =
@@ -188,7 +189,7 @@ fn creation_day(state: &State, stack: &Name) -> Option<Day> {
     Some(state.calendar.estimated_day_of(created))
 }
 
-fn seat_days(state: &State, period: Period) -> BTreeMap<&Name, Vec<&SeatDay>> {
+fn seat_days(state: &State, period: Days) -> BTreeMap<&Name, Vec<&SeatDay>> {
     let mut types: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let Some(first) = period.recent_days(state).next() else { return types };
     let later = state.seats.days.range((first, Name::default())..);

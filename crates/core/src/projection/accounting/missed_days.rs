@@ -6,7 +6,6 @@
 use quartermaster_types::api::MissingReason;
 
 use super::missing_data::{Shortfall, unsettled};
-use super::statement::Period;
 use crate::domain::accounting::settlement::{Days, days_of, gaps};
 use crate::domain::accounting::{MAX_DAYS, adjustment};
 use crate::domain::slave::{Epoch, Range, Slave};
@@ -22,7 +21,7 @@ const MIN_RECOVERY_RUN: u64 = 5;
 const MAX_OUTAGE_DAYS: u64 = 31;
 
 /// Returns a shortfall for each run of missed days in a period that are not settled, in the order of the slaves.
-pub(super) fn in_period(state: &State, period: Period) -> Vec<Shortfall<'_>> {
+pub(super) fn in_period(state: &State, period: Days) -> Vec<Shortfall<'_>> {
     // Under older rules, these days could not be settled.
     if !state.rules.has_settlements() {
         return Vec::new();

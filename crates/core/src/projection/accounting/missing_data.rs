@@ -11,17 +11,15 @@
 //! Every list has the losses first, and old silence last, so that retired hosts cannot displace a fault.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quartermaster_types::api::MissingReason;
 
 use super::missed_days;
-use super::statement::Period;
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
 use crate::domain::accounting::settlement::{self, Days};
 use crate::domain::accounting::silence;
 use crate::domain::gate::agent::{Agent, AgentKey};
-use crate::domain::name::SlaveId;
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::Slave;
 use crate::domain::state::State;
@@ -42,7 +40,7 @@ pub struct Shortfall<'a> {
     /// The slave's id, or the host of a silent agent that has no slaves.
     pub slave: &'a str,
     pub reason: MissingReason,
-    pub days: Period,
+    pub days: Days,
     /// `None` for a silent slave, and for missed days.
     pub notice: Option<&'a Notice>,
 }
@@ -77,8 +75,8 @@ impl Shortfall<'_> {
 
 /// Returns what is missing in a period: first the losses in the order of the slaves, then the other notices, then the
 /// newest silence, and last the slaves that have been forgotten.
-pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfall<'_>> {
-    let period = Period { to: period.to.min(state.calendar.today), ..period };
+pub fn in_period(state: &State, period: Days) -> impl Iterator<Item = Shortfall<'_>> {
+    let period = Days { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
     let mut reported: Vec<_> = notices.flat_map(|stored| notice_shortfalls(stored, period)).collect();
     reported.extend(missed_days::in_period(state, period));
@@ -109,7 +107,7 @@ pub fn recent(state: &State) -> Vec<Shortfall<'_>> {
 }
 
 /// Returns the stacks that have a slave which fell silent by the end of a period, no matter how long before.
-pub(super) fn stacks_with_silence(state: &State, period: Period) -> BTreeSet<&str> {
+pub(super) fn stacks_with_silence(state: &State, period: Days) -> BTreeSet<&str> {
     let last_day = period.to.min(state.calendar.today);
     let silences = silence::current(state).into_iter();
     let silences = silences.filter(|(since, _)| state.calendar.estimated_day_of(*since) <= last_day);
@@ -138,23 +136,9 @@ pub fn troubled_agents(state: &State) -> Vec<(&AgentKey, &Agent)> {
 
 /// Returns the period whose missing data needs attention.
 #[must_use]
-pub const fn recent_period(state: &State) -> Period {
+pub const fn recent_period(state: &State) -> Days {
     let today = state.calendar.today;
-    Period { from: today.back(RECENT_DAYS), to: today }
-}
-
-/// Returns the bytes that may have been counted twice, by day and slave. This happens when an agent starts with a new
-/// state directory, and so counts existing log content without knowing what was already reported.
-#[must_use]
-pub fn overlaps(state: &State, period: Period) -> BTreeMap<(Day, &SlaveId), u64> {
-    let mut sums = BTreeMap::new();
-    for stored in notice::all(state).filter(|stored| stored.notice.kind == NoticeKind::ExistingContent) {
-        for day in unsettled_days(stored, period) {
-            let sum: &mut u64 = sums.entry((day, &stored.notice.key.slave)).or_default();
-            *sum = sum.saturating_add(stored.notice.bytes);
-        }
-    }
-    sums
+    Days { from: today.back(RECENT_DAYS), to: today }
 }
 
 /// Lists the first few of these slaves, as in `slaves web-1, web-2`. Returns `None` if there are none.
@@ -204,19 +188,20 @@ pub fn possible_loss_notes(shortfalls: &[Shortfall<'_>]) -> Vec<String> {
     causes.into_iter().filter_map(note).collect()
 }
 
-fn unsettled_days(stored: &StoredNotice, period: Period) -> Vec<Day> {
+/// Returns the days of a notice in a period that are not settled.
+pub(super) fn unsettled_days(stored: &StoredNotice, period: Days) -> Vec<Day> {
     let days = stored.notice.from.max(period.from).0..=stored.notice.to.min(period.to).0;
     days.map(Day).filter(|day| !stored.settled.contains(day)).collect()
 }
 
 /// Returns a shortfall for each run of consecutive days of a notice that are not settled.
-fn notice_shortfalls(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>> {
+fn notice_shortfalls(stored: &StoredNotice, period: Days) -> Vec<Shortfall<'_>> {
     let notice = &stored.notice;
     let reason = if notice.kind == NoticeKind::Gap { MissingReason::Gap } else { MissingReason::Unreadable };
     let shortfall = |days: &[Day]| Shortfall {
         slave: &notice.key.slave,
         reason,
-        days: Period { from: days[0], to: days[days.len() - 1] },
+        days: Days { from: days[0], to: days[days.len() - 1] },
         notice: Some(notice),
     };
     unsettled_days(stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
@@ -228,14 +213,14 @@ fn silence_shortfalls<'a>(
     slave: &'a str,
     reason: MissingReason,
     days: Days,
-    period: Period,
+    period: Days,
 ) -> Vec<Shortfall<'a>> {
-    let listed = days.overlap(period.into()).filter(|_| days.from >= period.from.back(RETIRED_AFTER_DAYS));
+    let listed = days.overlap(period).filter(|_| days.from >= period.from.back(RETIRED_AFTER_DAYS));
     listed.map(|days| unsettled(state, slave, reason, days)).unwrap_or_default()
 }
 
 /// Returns a shortfall for each run of these days without reports that is not settled.
 pub(super) fn unsettled<'a>(state: &State, slave: &'a str, reason: MissingReason, days: Days) -> Vec<Shortfall<'a>> {
     let open = settlement::open_days(state, slave, days).into_iter();
-    open.map(|Days { from, to }| Shortfall { slave, reason, days: Period { from, to }, notice: None }).collect()
+    open.map(|days| Shortfall { slave, reason, days, notice: None }).collect()
 }

@@ -24,33 +24,20 @@ use crate::projection::usage::{Dimension, UsageHistory};
 /// Maximum length of the observed period.
 const MAX_OBSERVED_DAYS: u32 = 365;
 
-/// A range of license days, including both ends.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Period {
-    pub from: Day,
-    pub to: Day,
-}
-
-impl From<Period> for Days {
-    fn from(Period { from, to }: Period) -> Days {
-        Days { from, to }
-    }
-}
-
-impl Period {
+impl Days {
     /// Returns the period from the first observed day of the past year to yesterday, or the whole year if no day was
     /// observed. The period can contain unobserved days, because starting after them could hide an earlier peak.
     #[must_use]
-    pub fn observed(state: &State) -> Period {
+    pub fn observed(state: &State) -> Days {
         let today = state.calendar.today;
-        let year = Period { from: today.back(MAX_OBSERVED_DAYS), to: today.back(1) };
+        let year = Days { from: today.back(MAX_OBSERVED_DAYS), to: today.back(1) };
         let is_observed = |day: &Day| day_state::of_volume(state, *day) != DayState::Unknown;
         let Some(first) = year.recent_days(state).find(is_observed) else { return year };
 
         // Seat types and sources are not fully observed on the day on which they are added.
         let is_first_partial = first > year.from && !(state.seats.types.is_empty() && state.sources.is_empty());
         let from = if is_first_partial { Day(first.0 + 1).min(year.to) } else { first };
-        Period { from, ..year }
+        Days { from, ..year }
     }
 
     /// Returns the days of the period that have begun, and are at most [`MAX_DAYS`] days ago.
@@ -123,7 +110,7 @@ impl PoolSum {
 /// Returns the pools that exist or were used in the period, largest first. A deleted pool never shares the row of an
 /// existing one, because it may have belonged to somebody else.
 #[must_use]
-pub fn pools(state: &State, period: Period) -> Vec<PoolSum> {
+pub fn pools(state: &State, period: Days) -> Vec<PoolSum> {
     // A row is an index into `sums`. `row_of` finds a pool's row by its name and stack, and adds one if there is none.
     let mut sums: Vec<PoolSum> = Vec::new();
     let mut by_name: BTreeMap<(Name, Name, bool), usize> = BTreeMap::new();
@@ -168,7 +155,7 @@ pub fn pools(state: &State, period: Period) -> Vec<PoolSum> {
 
 /// Returns the name, the adjusted bytes and the reported bytes of each index, largest first.
 #[must_use]
-pub fn indexes(state: &State, usage: &UsageHistory, period: Period) -> Vec<(Name, u64, u64)> {
+pub fn indexes(state: &State, usage: &UsageHistory, period: Days) -> Vec<(Name, u64, u64)> {
     let mut sums: BTreeMap<Name, (u64, i64)> = BTreeMap::new();
     for day in period.recent_days(state) {
         for (name, bytes) in usage.names(day, Dimension::Index).into_iter().flatten() {
@@ -204,7 +191,7 @@ pub struct Holders {
 impl SeatDays {
     /// Collects the days of a period on which seat time was measured.
     #[must_use]
-    pub fn new(state: &State, period: Period, unit: Unit) -> SeatDays {
+    pub fn new(state: &State, period: Days, unit: Unit) -> SeatDays {
         let archive = if unit == Unit::Seats { &state.accounting.seats } else { &state.accounting.workers };
         let mut all = Vec::new();
         for day in period.recent_days(state) {

@@ -11,6 +11,7 @@ use std::ops::RangeInclusive;
 use quartermaster_types::quantity::{at_least, counted, of_accounts, of_level};
 
 use super::expiry::{Loss, notice_start};
+use crate::domain::accounting::settlement::Days;
 use crate::domain::license::License;
 use crate::domain::license::acceptance::Acceptance;
 use crate::domain::license::allowance::Allowance;
@@ -20,7 +21,6 @@ use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage;
 use crate::projection::accounting::demand::{self, StackDay};
-use crate::projection::accounting::statement::Period;
 
 /// The number of days before today whose use is recent. They include the end of a month.
 pub const RECENT_DAYS: u32 = 35;
@@ -133,7 +133,7 @@ impl<'a> RecentUse<'a> {
     fn stacks(&self) -> &BTreeMap<Name, Vec<StackDay>> {
         self.stacks.get_or_init(|| {
             let today = self.state.calendar.today;
-            demand::stacks(self.state, Period { from: today.back(RECENT_DAYS), to: today })
+            demand::stacks(self.state, Days { from: today.back(RECENT_DAYS), to: today })
         })
     }
 }

@@ -1,5 +1,6 @@
 //! Views of seat types, sessions and queues. All data in one response comes from one state.
 
+use crate::domain::accounting::settlement::Days;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::seat::binding::BoundType;
@@ -11,7 +12,6 @@ use crate::domain::seat::types::SeatType;
 use crate::domain::seat::{QueueEntry, Session, available, queue};
 use crate::domain::state::State;
 use crate::domain::time::Day;
-use crate::projection::accounting::statement::Period;
 
 /// A seat type and how much of it is in use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -167,7 +167,7 @@ pub fn reservations<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Ite
 
 /// Returns a type's statistics for the days of a period, oldest first. Since rules version 8, this includes the days on
 /// which the type was licensed but not used.
-pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
+pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Days) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
     period.recent_days(state).filter_map(move |day| {
         // Statistics are only stored for days with activity. An idle day gets an entry with only its licensed count.
         let active = state.seats.days.get(&(day, seat_type.clone())).copied();

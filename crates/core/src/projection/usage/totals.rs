@@ -4,12 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::breakdown::Breakdown;
-use crate::projection::accounting::statement::{Period, add};
+use crate::domain::accounting::settlement::Days;
+use crate::projection::accounting::statement::add;
 use crate::projection::select::smallest;
 
 /// Returns the bytes of a period, and the `limit` largest names with their bytes, the largest first.
 #[must_use]
-pub fn largest(breakdown: Breakdown<'_>, period: Period, limit: usize) -> (u64, Vec<(String, u64)>) {
+pub fn largest(breakdown: Breakdown<'_>, period: Days, limit: usize) -> (u64, Vec<(String, u64)>) {
     let mut sums: BTreeMap<String, u64> = BTreeMap::new();
     let mut bytes = 0;
     for day in period.recent_days(breakdown.state) {

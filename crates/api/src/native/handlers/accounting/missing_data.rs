@@ -9,9 +9,7 @@ use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, with_name};
 
 use super::sheet::{Cell, text};
-use crate::native::schema::{
-    COUNTER_SUBJECT_PREFIX, DENIED_SUBJECT_PREFIX, MissingData, MissingReason, Topic, UNCOUNTED_SUBJECT_PREFIX,
-};
+use crate::native::schema::{MissingData, MissingReason, NoticeSubject, Topic};
 use crate::native::views::accounting::{name_of, settle_command};
 
 /// Maximum number of entries in a response.
@@ -54,7 +52,7 @@ fn settle_with(state: &State, shortfall: &Shortfall<'_>) -> Option<String> {
         MissingReason::Silent if state.slaves.get(slave).is_some_and(|slave| is_silent(state, slave)) => {
             with_name("quartermaster slave forget", slave, "")
         }
-        _ => settle_command(state, shortfall.pool(state), shortfall.days.into()),
+        _ => settle_command(state, shortfall.pool(state), shortfall.days),
     })
 }
 
@@ -104,7 +102,7 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
     };
     let text = format!("slave {} {verb} data for {}: {}", entry.slave, entry.days(), one_line(&cause));
 
-    let is_about = |prefix: &str| entry.path.as_ref().is_some_and(|path| path.starts_with(prefix));
+    let subject = NoticeSubject::of(entry.path.as_deref().unwrap_or_default());
     let step = match entry.reason {
         MissingReason::Silent if state.slaves.get(shortfall.slave).is_some_and(|slave| is_silent(state, slave)) => {
             let command = with_name("slave forget", &entry.slave, "");
@@ -113,13 +111,13 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
         MissingReason::Silent => {
             return (text, Advice::new("start its agent, or forget the agent if its host is gone", "agent list"));
         }
-        MissingReason::Unreadable if is_about(DENIED_SUBJECT_PREFIX) => {
+        MissingReason::Unreadable if subject == NoticeSubject::DeniedSlave => {
             "widen the user's pattern with `user edit --slave`, or give the agent another user; its usage is then billed"
         }
-        MissingReason::Unreadable if is_about(UNCOUNTED_SUBJECT_PREFIX) => {
+        MissingReason::Unreadable if subject == NoticeSubject::UncountedFile => {
             "watch or exclude the file; settle any days that stay listed with `usage adjust`"
         }
-        MissingReason::Unreadable if is_about(COUNTER_SUBJECT_PREFIX) => {
+        MissingReason::Unreadable if subject == NoticeSubject::Counter => {
             "repair the counter or its settings; unless it continues from its old values, this becomes a gap"
         }
         MissingReason::Unreadable if !shortfall.is_loss() => {

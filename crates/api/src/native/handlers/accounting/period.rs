@@ -5,11 +5,13 @@
 
 use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::day_state;
-use quartermaster_core::projection::accounting::statement::{Period, SeatDays};
+use quartermaster_core::projection::accounting::entries::Entry;
+use quartermaster_core::projection::accounting::statement::SeatDays;
 
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::{Call, Result, date};
@@ -27,30 +29,30 @@ pub(in crate::native) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>
         return Err(bad("period", "cannot be combined with `from` or `to`"));
     }
 
-    let Period { from, to } = of_preset(word.into(), &call.view().state)?;
+    let Days { from, to } = of_preset(word.into(), &call.view().state)?;
     Ok((Some(from), Some(to)))
 }
 
 /// Returns the period that a request selects, or `default` if it selects none. `to` defaults to today, and is only
 /// allowed together with `from`.
-pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result<Period> {
+pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result<Days> {
     let today = call.view().state.calendar.today;
     match bounds(call)? {
         (None, None) => of_preset(default, &call.view().state),
         (None, Some(_)) => Err(bad("from", "is required if `to` is given")),
         (Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
         (Some(from), Some(to)) if from > to => Err(bad("from", "must not be later than `to`")),
-        (Some(from), to) => Ok(Period { from, to: to.unwrap_or(today) }),
+        (Some(from), to) => Ok(Days { from, to: to.unwrap_or(today) }),
     }
 }
 
-fn of_preset(preset: PeriodPreset, state: &State) -> Result<Period> {
+fn of_preset(preset: PeriodPreset, state: &State) -> Result<Days> {
     if preset == PeriodPreset::Observed {
-        return Ok(Period::observed(state));
+        return Ok(Days::observed(state));
     }
 
     match preset.days(state.calendar.today.into()) {
-        Some((from, to)) => Ok(Period { from: day_of(from), to: day_of(to) }),
+        Some((from, to)) => Ok(Days { from: day_of(from), to: day_of(to) }),
         None => Err(bad("period", "expected a period such as last-month, this-quarter or last-90-days")),
     }
 }
@@ -61,7 +63,7 @@ pub(in crate::native) fn day_of(date: Date) -> Day {
 }
 
 /// Returns the states of a period's days up to today. Consecutive days with the same state form one range.
-pub(in crate::native) fn states(state: &State, period: Period, state_of: impl Fn(Day) -> DayState) -> Vec<DayRange> {
+pub(in crate::native) fn states(state: &State, period: Days, state_of: impl Fn(Day) -> DayState) -> Vec<DayRange> {
     let last = period.to.min(state.calendar.today);
     let mut ranges: Vec<DayRange> = Vec::new();
     for day in (period.from.0..=last.0).map(Day) {
@@ -75,7 +77,7 @@ pub(in crate::native) fn states(state: &State, period: Period, state_of: impl Fn
 }
 
 /// Returns a note if some of a period's days still accept reports.
-pub(in crate::native) fn provisional_note(state: &State, period: Period) -> Option<String> {
+pub(in crate::native) fn provisional_note(state: &State, period: Days) -> Option<String> {
     let first = state.calendar.oldest().max(period.from);
     (first <= period.to).then(|| format!("Reports can still add volume to the days from {first}."))
 }
@@ -87,22 +89,24 @@ pub(in crate::native) fn count(items: usize) -> u32 {
 /// Determines the coverage of a period, and collects the notes that explain any gaps.
 pub(in crate::native) struct CoverageNotes<'a> {
     state: &'a State,
-    period: Period,
+    period: Days,
     pub(in crate::native) notes: Vec<String>,
 }
 
 impl<'a> CoverageNotes<'a> {
-    pub(in crate::native) fn new(state: &'a State, period: Period) -> CoverageNotes<'a> {
+    pub(in crate::native) fn new(state: &'a State, period: Days) -> CoverageNotes<'a> {
         let today = state.calendar.today;
         let open = (period.to >= today).then(|| format!("The period has not ended. Today, {today}, is incomplete."));
         CoverageNotes { state, period, notes: open.into_iter().collect() }
     }
 
-    /// Returns the coverage of the volume. Days before `kept_from` count as unknown, because the requested grouping,
-    /// such as by index, is not retained for them. Notes mention only the pools that the caller `may_see`.
+    /// Returns the coverage of the volume, which is not final while one of the `entries` holds it. Days before `kept_from`
+    /// count as unknown, because the requested grouping, such as by index, is not retained for them. Notes mention only
+    /// the pools that the caller `may_see`.
     pub(in crate::native) fn of_volume(
         &mut self,
         kept_from: Day,
+        entries: &[Entry<'_>],
         may_see: impl Fn(Option<PoolUid>) -> bool,
     ) -> PeriodCoverage {
         let state = self.state;
@@ -117,7 +121,10 @@ impl<'a> CoverageNotes<'a> {
             self.notes
                 .push(format!("Volume may be missing for {}, because late usage was refused.", days_text(&visible)));
         }
-        self.coverage("Volume", &days, &refused, |day| day_state::of_volume(state, day))
+
+        let mut coverage = self.coverage("Volume", &days, &refused, |day| day_state::of_volume(state, day));
+        coverage.is_final &= !entries.iter().any(|entry| entry.holds_final);
+        coverage
     }
 
     /// Returns the coverage of the time for which seats, or their workers, were held.
@@ -163,7 +170,7 @@ impl<'a> CoverageNotes<'a> {
                 self.notes.push(format!("{measure} is only available from {first}, for {covered} of {length} days."));
             }
 
-            let since_first = Period { from: first, ..period };
+            let since_first = Days { from: first, ..period };
             let unknown = since_first.recent_days(state).filter(|day| state_of(*day) == DayState::Unknown);
             let unexplained: Vec<Date> = unknown.map(Date::from).filter(|day| !explained.contains(day)).collect();
             let dates = days_text(&unexplained);

@@ -10,6 +10,7 @@ pub(super) mod wait;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::seat::history::SeatDay;
@@ -19,7 +20,6 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_core::projection::accounting::day_state;
-use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::seat::{self, TypeView};
 use quartermaster_presentation::convert::seat_rules as rules;
 use quartermaster_presentation::health::{Fact, Kind};
@@ -219,7 +219,7 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     let to = to.unwrap_or(today);
     let from = from.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
 
-    let items: Vec<schema::SeatDay> = seat::days(state, &name.into(), Period { from, to })
+    let items: Vec<schema::SeatDay> = seat::days(state, &name.into(), Days { from, to })
         .map(|(day, stats)| seat_day(state, day, &stats, state.seats.bindings.is_external(name)))
         .collect();
     // A type that no longer exists still has its history, so the name is only checked if there is none.

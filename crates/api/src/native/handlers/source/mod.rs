@@ -15,6 +15,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use quartermaster_core::domain::account::scope::own_source;
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
@@ -24,7 +25,6 @@ use quartermaster_core::domain::source::{Description, Meter, Reading, Source, So
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::Records;
-use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::select::fullness;
 use quartermaster_core::projection::source::sharing::{LicenseCopy, copies};
 use quartermaster_core::projection::source::{current, expiries, meter_named, state_of};
@@ -187,7 +187,7 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     let from = from.unwrap_or(state.calendar.today.back(DEFAULT_DAYS - 1));
     let to = to.unwrap_or(Day(u32::MAX));
     let wanted = from..=to;
-    let records = Records::new(state, Period { from, to });
+    let records = Records::new(state, Days { from, to });
 
     let mut rows = Vec::new();
     for (name, series) in &source.series {

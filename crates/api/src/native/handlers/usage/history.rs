@@ -13,6 +13,7 @@ use std::cmp::Reverse;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::adjustment::{self, Target};
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::accounting::{correction, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
@@ -20,7 +21,6 @@ use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::usage::placement::expected_pool;
 use quartermaster_core::projection::accounting::day_state;
-use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::select::smallest;
 use quartermaster_core::projection::usage::breakdown::{Breakdown, By, Row};
 use quartermaster_core::projection::usage::hours::HOURS;
@@ -48,7 +48,7 @@ const DEFAULT_ROWS: u64 = 10;
 
 /// Returns the usage by day.
 pub(in crate::native) fn days(call: &Call) -> Result {
-    let Period { from, to } = period(call)?;
+    let Days { from, to } = period(call)?;
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
     let limit = limit(call, MAX_NAMES)?;
@@ -65,14 +65,14 @@ pub(in crate::native) fn days(call: &Call) -> Result {
         .filter_map(|day| usage_day(call, breakdown, day, state_of(day), name.as_deref(), limit));
     let slave = name.as_deref().filter(|_| breakdown.by == By::Slave);
     let pool = name.as_deref().filter(|_| breakdown.by == By::Pool).or_else(|| pool_param(call));
-    let (corrections, adjustments) = changes_of(breakdown, Period { from, to }, slave, pool);
+    let (corrections, adjustments) = changes_of(breakdown, Days { from, to }, slave, pool);
     Ok(Response::ok(&schema::UsageHistory {
         from: from.into(),
         to: to.into(),
         by: breakdown.by.name().into(),
         kept_from: Some(kept_from.into()),
         days: days.collect(),
-        states: period::states(breakdown.state, Period { from, to }, state_of),
+        states: period::states(breakdown.state, Days { from, to }, state_of),
         unadjusted_days: unadjusted(breakdown, (from.0..=to.0).filter(|day| may_affect(breakdown, slave, Day(*day)))),
         corrections,
         adjustments,
@@ -89,7 +89,7 @@ fn may_affect(breakdown: Breakdown<'_>, slave: Option<&str>, day: Day) -> bool {
 /// Without a name, they would be too many.
 fn changes_of(
     breakdown: Breakdown<'_>,
-    Period { from, to }: Period,
+    Days { from, to }: Days,
     slave: Option<&str>,
     pool: Option<&str>,
 ) -> (Vec<UsageAdjustment>, Vec<UsageAdjustment>) {
@@ -118,12 +118,12 @@ fn changes_of(
 
 /// Returns the largest users of a period.
 pub(in crate::native) fn totals(call: &Call) -> Result {
-    let Period { from, to } = period(call)?;
+    let Days { from, to } = period(call)?;
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
     let from = from.max(breakdown.kept_from());
 
-    let (bytes, largest) = totals::largest(breakdown, Period { from, to }, limit(call, DEFAULT_ROWS)?);
+    let (bytes, largest) = totals::largest(breakdown, Days { from, to }, limit(call, DEFAULT_ROWS)?);
     let rows = largest.into_iter().map(|(name, used_bytes)| schema::UsageTotal {
         label: label(breakdown, &name),
         name,
@@ -143,7 +143,7 @@ pub(in crate::native) fn totals(call: &Call) -> Result {
 }
 
 /// Parses the `from` and `to` parameters, which default to the last week.
-fn period(call: &Call) -> Result<Period> {
+fn period(call: &Call) -> Result<Days> {
     let today = call.view().state.calendar.today;
     let (from, to) = period::bounds(call)?;
     let to = to.unwrap_or(today).min(today);
@@ -151,7 +151,7 @@ fn period(call: &Call) -> Result<Period> {
     if from > to || to.0 - from.0 >= MAX_DAYS {
         return Err(bad("from", "must be between 0 and 400 days before `to`"));
     }
-    Ok(Period { from, to })
+    Ok(Days { from, to })
 }
 
 /// Returns the usage by hour.

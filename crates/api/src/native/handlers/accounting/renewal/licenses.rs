@@ -8,13 +8,13 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
-use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::accounting::verdict;
 use quartermaster_core::projection::license::expiry::{Coverage, Loss, ends_in_lockout, is_long_past};
 use quartermaster_core::projection::license::name::display_name;
@@ -102,7 +102,7 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
 pub(in crate::native) fn with_recent_use(view: &View, licenses: &[&License]) -> Vec<ExpiringLicense> {
     let today = view.state.calendar.today;
     let mut described = describe(
-        &PastDemand::new(&view.state, &view.usage, Period { from: today.back(RECENT_DAYS), to: today }),
+        &PastDemand::new(&view.state, &view.usage, Days { from: today.back(RECENT_DAYS), to: today }),
         licenses,
     );
     for loss in described.iter_mut().flat_map(|license| &mut license.losses) {

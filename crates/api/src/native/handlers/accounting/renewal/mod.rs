@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::accounting::seats::Unit;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::accounting::demand::{PastDemand, StackDay, percentile};
-use quartermaster_core::projection::accounting::missing_data::overlaps;
-use quartermaster_core::projection::accounting::statement::Period;
+use quartermaster_core::projection::accounting::entries;
 use quartermaster_core::projection::accounting::verdict::{self, has_unmet_demand};
 
 use super::period::{self, CoverageNotes, bad, count};
@@ -41,13 +41,14 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 
     let past = PastDemand::new(state, &call.view().usage, period);
     let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
+    let entries: Vec<_> = entries::in_period(state, period).collect();
     let mut gaps = CoverageNotes::new(state, period);
     let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
     let mut renewals = Renewals {
         within_days,
         from: period.from.into(),
         to: period.to.into(),
-        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from, |_pool| true)),
+        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from, &entries, |_pool| true)),
         seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&past.seat_time, Unit::Seats)),
         notes: gaps.notes,
         contracts: licenses::contracts(&past, &licenses),
@@ -57,10 +58,6 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         missing_data: Vec::new(),
     };
     renewals.missing_data = missing_data::list(state, &past.missing_data, &mut renewals.notes);
-    if let Some(coverage) = &mut renewals.volume_coverage {
-        let has_open_loss = past.missing_data.iter().any(|shortfall| shortfall.holds_final(state));
-        coverage.is_final &= !has_open_loss && overlaps(state, period).is_empty();
-    }
 
     if !past.stacks.is_empty() {
         renewals.notes.extend(period::provisional_note(state, period));
@@ -79,10 +76,10 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 
 /// Returns a note if the default period begins before the cluster's observations do. The verdict "enough" requires data
 /// for every day, so it is only possible for the shorter period that the note suggests.
-fn observed_period_note(state: &State, period: Period) -> Option<String> {
+fn observed_period_note(state: &State, period: Days) -> Option<String> {
     let is_default =
         PeriodPreset::Last365Days.days(state.calendar.today.into()) == Some((period.from.into(), period.to.into()));
-    let observed = Period::observed(state);
+    let observed = Days::observed(state);
     (is_default && observed.from > period.from).then(|| {
         "To judge only the days that were observed, run `quartermaster renewals --period observed`.".to_owned()
     })

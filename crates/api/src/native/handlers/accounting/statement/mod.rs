@@ -13,8 +13,9 @@ mod volume;
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::projection::accounting::statement::{Period, split};
+use quartermaster_core::projection::accounting::statement::split;
 
 use super::period::{self, CoverageNotes, bad};
 use super::sheet;
@@ -24,7 +25,7 @@ use crate::response::Response;
 
 /// The parameters of a request.
 struct Query<'a> {
-    period: Period,
+    period: Days,
     /// The amount to split, in cents.
     cost: Option<u64>,
     stack: Option<&'a str>,

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::accounting::settlement::{self, Days};
+use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::accounting::{adjustment, correction, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::accounting::missing_data::{in_period, overlaps, slaves_text};
-use quartermaster_core::projection::accounting::statement::{self, Period};
+use quartermaster_core::projection::accounting::entries::{self, Entry, EntryKind};
+use quartermaster_core::projection::accounting::missing_data::slaves_text;
+use quartermaster_core::projection::accounting::statement;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_core::projection::usage::breakdown::{Breakdown, By};
 use quartermaster_types::quantity::human;
@@ -62,11 +63,13 @@ pub(super) fn add(
     let owned = owned::pools(call);
     let by = if query.by == Some("index") { By::Dimension(Dimension::Index) } else { By::Pool };
     let breakdown = Breakdown { state, usage: &call.view().usage, by, pools: None };
-    let period = Period { from: query.period.from.max(breakdown.kept_from()), ..query.period };
+    let period = Days { from: query.period.from.max(breakdown.kept_from()), ..query.period };
 
     let filter = PoolFilter { state, stack: query.stack, owned: owned.as_ref() };
     list_adjustments(statement, period, &filter);
-    let open_pools = list_entries(statement, period, &filter);
+    let entries: Vec<_> = entries::in_period(state, period).filter(|entry| filter.is_in_stack(entry.pool)).collect();
+    let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| filter.may_see(entry.pool));
+    list_entries(statement, state, &own);
 
     if by == By::Pool {
         statement.pools = pools(state, query, owned.as_ref())?;
@@ -86,15 +89,15 @@ pub(super) fn add(
     statement.used_bytes = rows.iter().map(|(bytes, _)| *bytes).fold(0, u64::saturating_add);
     // Say which days have volume data, unless the statement has only seats.
     if !rows.is_empty() || statement.seat_types.is_empty() {
-        let mut coverage = gaps.of_volume(period.from, |pool| filter.may_see(pool));
-        coverage.is_final &= statement.excluded_adjustments.is_empty() && open_pools.is_empty();
+        let mut coverage = gaps.of_volume(period.from, &entries, |pool| filter.may_see(pool));
+        coverage.is_final &= statement.excluded_adjustments.is_empty();
         statement.volume_coverage = Some(coverage);
     }
 
     let notes = &mut statement.notes;
-    if open_pools.iter().any(|pool| filter.may_see(*pool)) {
+    if own.iter().any(|entry| entry.holds_final) {
         notes.push("This statement is not final until its open entries are settled.".to_owned());
-    } else if !open_pools.is_empty() {
+    } else if others.iter().any(|entry| entry.holds_final) {
         notes.push("This statement is not final, because another pool has an open entry.".to_owned());
     }
     if !rows.is_empty() {
@@ -147,7 +150,7 @@ fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Re
     Ok(rows)
 }
 
-fn indexes(breakdown: Breakdown<'_>, period: Period, cost: Option<u64>) -> Vec<StatementIndex> {
+fn indexes(breakdown: Breakdown<'_>, period: Days, cost: Option<u64>) -> Vec<StatementIndex> {
     let sums = statement::indexes(breakdown.state, breakdown.usage, period);
     let shares = shares(&sums.iter().map(|(_, bytes, _)| *bytes).collect::<Vec<_>>(), cost);
     let rows = sums.into_iter().zip(shares).map(|((name, used_bytes, reported), (share_ppm, cost_cents))| {
@@ -157,7 +160,7 @@ fn indexes(breakdown: Breakdown<'_>, period: Period, cost: Option<u64>) -> Vec<S
     rows.collect()
 }
 
-fn list_adjustments(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) {
+fn list_adjustments(statement: &mut Statement, period: Days, filter: &PoolFilter<'_>) {
     let state = filter.state;
     for day in period.recent_days(state) {
         let late = late_usage::counted(state, day, day).filter(|one| filter.includes(one.target.pool));
@@ -174,36 +177,28 @@ fn list_adjustments(statement: &mut Statement, period: Period, filter: &PoolFilt
     }
 }
 
-/// Lists the missing data and the overlaps. Returns the pools with an open entry, whether or not the caller may see them.
-fn list_entries(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) -> BTreeSet<Option<PoolUid>> {
-    let state = filter.state;
-    let mut open_pools: BTreeSet<_> = late_usage::refused(state, period.from, period.to).map(|one| one.pool).collect();
-
+/// Lists the missing data and the overlaps.
+fn list_entries(statement: &mut Statement, state: &State, entries: &[Entry<'_>]) {
     let mut shortfalls = Vec::new();
-    for shortfall in in_period(state, period) {
-        let pool = shortfall.pool(state);
-        open_pools.extend(shortfall.holds_final(state).then_some(pool));
-        shortfalls.extend(filter.includes(pool).then_some(shortfall));
+    for entry in entries {
+        match entry.kind {
+            EntryKind::Missing(shortfall) => shortfalls.push(shortfall),
+            EntryKind::Overlap { bytes } => statement.possible_overlaps.push(PossibleOverlap {
+                slave: entry.slave.to_owned(),
+                pool: name_of(state, entry.pool),
+                day: entry.days.from.into(),
+                bytes,
+                settle_with: Some(settle_command(state, entry.pool, entry.days)),
+            }),
+            // These are listed with the adjustments.
+            EntryKind::Refusal(_) => {}
+        }
     }
+
     // A list that is cut must keep what the statement waits for.
     shortfalls.sort_by_cached_key(|shortfall| !shortfall.holds_final(state));
     statement.missing_data = missing_data::list(state, &shortfalls, &mut statement.notes);
-
-    for ((day, slave), bytes) in overlaps(state, period) {
-        let pool = settlement::pool_of(state, slave, day);
-        open_pools.insert(pool);
-        statement.possible_overlaps.extend(filter.includes(pool).then(|| PossibleOverlap {
-            slave: slave.to_string(),
-            pool: name_of(state, pool),
-            day: day.into(),
-            bytes,
-            settle_with: Some(settle_command(state, pool, Days::only(day))),
-        }));
-    }
     note_overlaps(statement);
-
-    open_pools.retain(|pool| filter.is_in_stack(*pool));
-    open_pools
 }
 
 fn note_overlaps(statement: &mut Statement) {
