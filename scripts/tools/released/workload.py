@@ -227,7 +227,7 @@ class Workload:
         day = yesterday(client)
         gates.create_pool(client, 201, name)
         client.report(f"{name}@relay", 1, 1)
-        correct(client, f"{name}@relay", day, set_bytes=500, index="main")
+        correct(client, f"{name}@relay", day, set_bytes=500, index="main", pool=name)
         client.report(f"{name}@relay", 2, 200, time=f"{day}T12:00:00Z")
 
         settled_days.settle(client, name, day, day)
