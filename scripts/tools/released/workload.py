@@ -226,7 +226,7 @@ class Workload:
         name = f"settled-{self.rounds}"
         day = yesterday(client)
         gates.create_pool(client, 201, name)
-        client.report(f"{name}@relay", 1, 1)
+        client.report(f"{name}@relay", 1, 0)
         correct(client, f"{name}@relay", day, set_bytes=500, index="main", pool=name)
         client.report(f"{name}@relay", 2, 200, time=f"{day}T12:00:00Z")
 
