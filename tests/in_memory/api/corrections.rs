@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper::HeaderMap;
 use quartermaster_api::{Context, Limits};
-use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES, RULES_16};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES, RULES_16, RULES_17};
 use quartermaster_replica::Replica;
 use quartermaster_system::identity::CurrentSigner;
 use serde_json::{Value, json};
@@ -269,8 +269,9 @@ async fn both_forms_count_each_other() {
 
 #[tokio::test]
 async fn a_figure_or_a_pool_is_never_guessed() {
-    // Only the 100 largest slaves of a pool are kept with their pool, so that of the smallest follows from placements.
-    let estate = Estate::new();
+    // These rules keep only a pool's 100 largest slaves with their pool, as later ones do on a crowded day. That of the
+    // smallest then follows from placements.
+    let estate = Estate::under(RULES_17);
     estate.pool("web", 100, "s*").await;
     estate.pool("shop", 50, "t*").await;
     for day in 0..2 {

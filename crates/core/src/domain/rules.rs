@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{
     RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15, RULES_16, RULES_17,
+    RULES_18,
 };
 
 /// A version of the rules, such as [`State::rules`](super::state::State::rules). It is stored and sent as its number.
@@ -333,5 +334,10 @@ predicates! {
         spares_licensed_slaves,
         /// An acceptance records which amounts were too small for the recent use.
         records_shortages,
+    }
+
+    RULES_18 {
+        /// A closed day keeps the usage of all slaves by pool, unless there are too many in total.
+        keeps_all_slaves_by_pool,
     }
 }

@@ -225,7 +225,7 @@ impl<'a> Breakdown<'a> {
         for &uid in pools.iter().filter(|uid| totals.pools.contains_key(*uid)) {
             match (self.by, closed_day) {
                 (By::Slave, None) => names.extend(pool::slaves_used_of(self.state, uid, None)),
-                (By::Slave, Some(day)) => names.extend(self.usage.pools.slaves(day, uid)),
+                (By::Slave, Some(day)) => names.extend(self.usage.pools.largest_slaves(day, uid)),
                 _ => names.extend(self.usage.pools.sourcetypes(closed_day, uid)),
             }
         }

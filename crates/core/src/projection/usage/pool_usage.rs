@@ -5,8 +5,9 @@
 //! remaining entries from the pool's total.
 //!
 //! A *name* here is a sourcetype or a slave's id. The open day sums up sourcetypes as reports arrive. When it is
-//! closed, the largest sourcetypes are kept, and the largest slaves are copied from their own counters. Late reports
-//! can add to a closed day for three more days.
+//! closed, the largest sourcetypes are kept, and the slaves are copied from their own counters. Corrections need those
+//! figures, so only a day with too many slaves is reduced to the largest. Late reports can add to a closed day for three
+//! more days.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,9 +26,9 @@ use crate::projection::select::smallest;
 pub const MAX_CLOSED_DAYS: usize = 35;
 /// Maximum number of sourcetypes of all pools on the current day. One pool has at most [`MAX_NAMES_PER_DAY`].
 const MAX_OPEN_NAMES: usize = 20_000;
-/// Maximum number of sourcetypes, and of slaves, that a closed day keeps of one pool.
+/// Maximum number of names that a closed day shows of one pool. It keeps no more than that, except for slaves.
 const MAX_NAMES_PER_POOL: usize = 100;
-/// Like [`MAX_NAMES_PER_POOL`], for all pools together. With many pools, each keeps fewer names.
+/// Maximum number of sourcetypes, and of slaves, that a closed day keeps of all pools. With many pools, each keeps fewer names.
 const MAX_NAMES_OF_ALL_POOLS: usize = 20_000;
 /// With more slaves than this, a closed day keeps none, because finding the largest would delay the end of the day.
 const MAX_SEARCHED_SLAVES: usize = 250_000;
@@ -86,20 +87,29 @@ impl TopNames {
         let key = (pool, Name::from(name));
         if let Some(sum) = self.bytes.get_mut(&key) {
             *sum = sum.saturating_add(bytes);
-        } else if is_short(name)
-            && self.bytes.len() < MAX_NAMES_OF_ALL_POOLS
-            && names_in_pool(&self.bytes, pool).count() < self.room
-        {
+        } else if is_short(name) && self.has_room(pool) {
             self.bytes.insert(key, bytes);
         }
+    }
+
+    fn has_room(&self, pool: PoolUid) -> bool {
+        // Counting the names of a large pool for each new one would take quadratic time.
+        let count = self.bytes.len();
+        count < MAX_NAMES_OF_ALL_POOLS && (count < self.room || names_in_pool(&self.bytes, pool).count() < self.room)
     }
 }
 
 impl ClosedDay {
-    fn empty(room: usize) -> ClosedDay {
-        let empty = TopNames { room, ..TopNames::default() };
-        ClosedDay { sourcetypes: empty.clone(), slaves: empty }
+    fn empty(state: &State) -> ClosedDay {
+        let empty = |room| TopNames { room, ..TopNames::default() };
+        ClosedDay { sourcetypes: empty(room(state)), slaves: empty(room_for_slaves(state, 0)) }
     }
+}
+
+/// Like [`room`], for a day with this many combinations of pool and slave.
+fn room_for_slaves(state: &State, count: usize) -> usize {
+    let keeps_all = state.rules.keeps_all_slaves_by_pool() && count <= MAX_NAMES_OF_ALL_POOLS;
+    if keeps_all { MAX_NAMES_OF_ALL_POOLS } else { room(state) }
 }
 
 /// Returns the number of names that a closed day keeps of each pool.
@@ -172,7 +182,7 @@ impl PoolUsage {
         // A new cluster accepts reports for the days before it existed, and correcting those needs their slaves.
         if state.rules.corrects_slaves() {
             for (day, ..) in state.calendar.late_days().filter(|(day, ..)| !state.usage.days.contains_key(day)) {
-                self.closed.insert(day, ClosedDay::empty(room(state)));
+                self.closed.insert(day, ClosedDay::empty(state));
             }
         }
     }
@@ -192,7 +202,9 @@ impl PoolUsage {
                 .filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
         });
         let slaves = if state.slaves.len() <= MAX_SEARCHED_SLAVES {
-            TopNames::select(slaves, room)
+            let slaves: Vec<_> = slaves.collect();
+            let room = room_for_slaves(state, slaves.len());
+            TopNames::select(slaves.into_iter(), room)
         } else {
             TopNames::default()
         };
@@ -201,7 +213,7 @@ impl PoolUsage {
         // If the cluster was down for whole days, those are never closed. They get empty entries for their late
         // reports.
         for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {
-            self.closed.insert(skipped, ClosedDay::empty(room));
+            self.closed.insert(skipped, ClosedDay::empty(state));
         }
 
         while self.closed.len() > MAX_CLOSED_DAYS
@@ -219,6 +231,12 @@ impl PoolUsage {
             None => Some(&self.open),
         };
         bytes.into_iter().flat_map(move |bytes| names_in_pool(bytes, pool))
+    }
+
+    /// Returns the slaves that a closed day shows of a pool.
+    pub(super) fn largest_slaves(&self, day: Day, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
+        let all = self.slaves(day, pool).map(|(name, bytes)| (Reverse(bytes), name));
+        smallest(all, MAX_NAMES_PER_POOL).into_iter().map(|(Reverse(bytes), name)| (name, bytes))
     }
 
     /// Returns a pool's known slaves on a closed day.

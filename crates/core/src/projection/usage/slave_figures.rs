@@ -1,7 +1,8 @@
 //! Finds what a slave has reported in each pool on a day, without guessing.
 //!
-//! Today's figures are in the slaves' own counters. For a closed day, `PoolUsage` has exact figures for the largest
-//! slaves of each pool, `SlaveDays` has each slave's total, and a slave's placements have its pool at each midnight.
+//! Today's figures are in the slaves' own counters. For a closed day, `PoolUsage` usually has them too. If it has
+//! only the largest slaves of each pool, `SlaveDays` has each slave's total, and a slave's placements have its pool at
+//! each midnight.
 
 use std::collections::{BTreeMap, BTreeSet};
 
