@@ -1,6 +1,7 @@
 //! Sums up what the slaves with missing data may add to each stack's demand.
 //!
-//! Such a slave is assumed to have used as much as on its highest day that is still kept.
+//! A slave with a notice is assumed to have used as much as on its highest day that is still kept. Silent slaves count
+//! with the highest day that they had together, because a host that has replaced another never ran beside it.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +16,13 @@ use crate::domain::usage::day::first_kept;
 use crate::projection::usage::UsageHistory;
 use crate::projection::usage::breakdown::{Breakdown, By};
 
+/// The bytes of some slaves, by day.
+type UsageByDay<'a> = BTreeMap<&'a str, BTreeMap<Day, u64>>;
+
 /// The missing data of one stack.
 #[derive(Debug, Default)]
 pub(super) struct Unreported {
-    /// The sum of the slaves' highest days.
+    /// What the slaves may add to a day.
     pub(super) bytes: u64,
     /// The slaves that have a loss, in words.
     pub(super) losses: Option<String>,
@@ -38,14 +42,13 @@ pub(super) fn by_stack<'a>(
     let stack_of = |shortfall: &Shortfall<'_>| Some(&state.pools.histories.get(&shortfall.pool(state)?)?.stack);
     let open = shortfalls.iter().filter(|shortfall| shortfall.reason != MissingReason::Forgotten);
     let placed: Vec<(Option<&Name>, Shortfall<'_>)> = open.map(|one| (stack_of(one), *one)).collect();
-    let highest = highest_days(state, usage, placed.iter().map(|(_, shortfall)| shortfall.slave));
+    let days = usage_by_day(state, usage, placed.iter().map(|(_, shortfall)| shortfall.slave));
 
     let of_stack = |stack: &Name| {
         let own = placed.iter().filter(|(other, _)| other.is_none_or(|other| other == stack));
         let own: Vec<Shortfall<'_>> = own.map(|(_, shortfall)| *shortfall).collect();
-        let by_slave: BTreeMap<&str, u64> = own.iter().map(|one| (one.slave, highest[one.slave])).collect();
         Unreported {
-            bytes: by_slave.into_values().fold(0, u64::saturating_add),
+            bytes: possible_bytes(&own, &days),
             losses: missing_data::loss_text(&own),
             has_long_gap: own.iter().any(|shortfall| !shortfall.is_loss() && shortfall.spans_whole_day()),
             notes: missing_data::possible_loss_notes(&own),
@@ -54,30 +57,49 @@ pub(super) fn by_stack<'a>(
     stacks.map(|stack| (stack.clone(), of_stack(stack))).collect()
 }
 
-/// Returns the billed bytes of each slave's highest day.
-fn highest_days<'a>(
-    state: &State,
-    usage: &UsageHistory,
-    slaves: impl Iterator<Item = &'a str>,
-) -> BTreeMap<&'a str, u64> {
+/// Returns the most that the slaves of these shortfalls may add to a day.
+fn possible_bytes(shortfalls: &[Shortfall<'_>], days: &UsageByDay<'_>) -> u64 {
+    let mut is_only_silent: BTreeMap<&str, bool> = BTreeMap::new();
+    for shortfall in shortfalls {
+        *is_only_silent.entry(shortfall.slave).or_insert(true) &= shortfall.reason == MissingReason::Silent;
+    }
+
+    let mut separate: u64 = 0;
+    let mut joint: BTreeMap<Day, u64> = BTreeMap::new();
+    for (slave, is_only_silent) in is_only_silent {
+        if !is_only_silent {
+            separate = separate.saturating_add(days[slave].values().copied().max().unwrap_or(0));
+            continue;
+        }
+        for (day, bytes) in &days[slave] {
+            let sum = joint.entry(*day).or_default();
+            *sum = sum.saturating_add(*bytes);
+        }
+    }
+    separate.saturating_add(joint.into_values().max().unwrap_or(0))
+}
+
+/// Returns the billed bytes of these slaves on each day that is kept.
+fn usage_by_day<'a>(state: &State, usage: &UsageHistory, slaves: impl Iterator<Item = &'a str>) -> UsageByDay<'a> {
     // A slave keeps its last day with usage even after the history has dropped it.
     let last_day = |id: &str| {
         let slave = state.slaves.get(id)?;
-        Some(figure::billed_to_slave(state, slave.used.day, &slave.id, slave.used.on(slave.used.day)))
+        let day = slave.used.day;
+        Some((day, figure::billed_to_slave(state, day, &slave.id, slave.used.on(day))))
     };
-    let mut highest: BTreeMap<&str, u64> = slaves.map(|slave| (slave, last_day(slave).unwrap_or(0))).collect();
-    if highest.is_empty() {
-        return highest;
+    let mut all: UsageByDay<'_> = slaves.map(|slave| (slave, last_day(slave).into_iter().collect())).collect();
+    if all.is_empty() {
+        return all;
     }
 
     let breakdown = Breakdown { state, usage, by: By::Slave, pools: None };
     for day in (first_kept(state).max(adjustment::first_day(state)).0..state.calendar.today.0).map(Day) {
         let Some(totals) = breakdown.totals(day) else { continue };
         for row in breakdown.rows(day, &totals) {
-            if let Some(bytes) = highest.get_mut(&*row.name) {
-                *bytes = row.used_bytes.0.max(*bytes);
+            if let Some(days) = all.get_mut(&*row.name) {
+                days.insert(day, row.used_bytes.0);
             }
         }
     }
-    highest
+    all
 }

@@ -128,7 +128,7 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     let with_unreported = with_unpooled.max(peak).saturating_add(unreported.bytes);
     if unreported.bytes > 0 && with_unreported > quota {
         let needed = at_least(with_unreported);
-        doubts.push(format!("With the highest day of each slave that may lack data, {needed} would be needed"));
+        doubts.push(format!("With the highest usage of the slaves that may lack data, {needed} would be needed"));
     }
     if findings.short_days == 0 {
         doubts.extend(fixed_pools_doubt(past, stack, days, quota));
