@@ -6,6 +6,7 @@ use quartermaster_client::types::Stack;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::vendors;
 
+use crate::accounting::adjustment::with_billed;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, Response};
 
@@ -55,11 +56,12 @@ const FIELDS: [Field; 13] = [
 impl StackCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
+        let for_output = |value| if context.out.is_table() { with_billed(value) } else { value };
         match self {
-            StackCommand::List => context
-                .out
-                .if_empty("no stacks found")
-                .list(&client.send(Request::stacks().query("all", true)).await?.json()?, &COLUMNS),
+            StackCommand::List => {
+                let stacks = client.send(Request::stacks().query("all", true)).await?.json()?;
+                context.out.if_empty("no stacks found").list(&for_output(stacks), &COLUMNS)
+            }
             StackCommand::Show { id } => {
                 let stack = Response::<Stack>::to(Request::stack(&id), &client).await?;
                 let mut fields = FIELDS.to_vec();
@@ -70,7 +72,7 @@ impl StackCommand {
                 {
                     fields.retain(|(_, at, _)| *at != pointer!(Stack.features));
                 }
-                context.out.one(&stack.json, &fields)
+                context.out.one(&for_output(stack.json.clone()), &fields)
             }
         }
     }

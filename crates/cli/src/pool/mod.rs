@@ -274,8 +274,11 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
     // A slave that the pool lists by name is shown even if it has no usage. Each has its billed and its reported bytes.
     let named = pool.slaves.iter().filter(|slave| !slave.ends_with('*')).map(|slave| (slave.clone(), (0, None)));
     let mut used: BTreeMap<String, (u64, Option<u64>)> = named.collect();
+    let mut total = pool.used_bytes;
     if pool.adjusted_bytes.is_some() {
         let top: UsageTop = client.send(Request::usage_top().query("pool", name).query("limit", 0)).await?.read()?;
+        // The adjustment of a whole pool belongs to no slave, so shares are of the slaves' sum.
+        total = top.bytes;
         used.extend(top.rows.into_iter().map(|row| (row.name, (row.used_bytes, row.reported_bytes))));
     } else {
         used.extend(pool.slaves_used_bytes.iter().flatten().map(|(slave, bytes)| (slave.clone(), (*bytes, None))));
@@ -283,9 +286,8 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
     let mut used: Vec<_> = used.iter().collect();
     used.sort_by_key(|(_, (bytes, _))| Reverse(*bytes));
 
-    let total = pool.adjusted_bytes.unwrap_or(pool.used_bytes).max(1);
     let row = |(slave, (bytes, reported)): (&String, &(u64, Option<u64>))| {
-        let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(total));
+        let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(total.max(1)));
         vec![
             format_cell(labels.get(slave).unwrap_or(slave), Kind::Plain),
             with_reported(*bytes, *reported),

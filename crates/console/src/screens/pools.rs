@@ -47,7 +47,8 @@ fn active_stacks(visit: &Visit, stacks: &[Stack]) -> Section {
         let pools = visit.page("pools").with("pools.stack", &stack.id);
         vec![
             Cell::text(&stack.id).note(&stack.group),
-            Cell::volume(stack.used_bytes, stack.quota_bytes),
+            Cell::volume(stack.adjusted_bytes.unwrap_or(stack.used_bytes), stack.quota_bytes)
+                .reported(stack.adjusted_bytes.map(|_| stack.used_bytes)),
             unallocated(stack),
             Cell::text(format!("{} warnings in {} days", stack.max_violations, stack.window_days)),
             Cell::number(stack.pools.len() as u64).link(pools),

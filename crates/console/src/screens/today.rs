@@ -84,7 +84,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 fn stack_tiles(visit: &Visit, stacks: &[Stack], uses: &mut Vec<LicensedUse>) -> Vec<(&'static str, Cell)> {
     let tile = |stack: &Stack| {
         let note = license_use::take_stack(visit, uses, &stack.id);
-        ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(note))
+        ("Used today", Cell::volume(stack.adjusted_bytes.unwrap_or(stack.used_bytes), stack.quota_bytes).note(note))
     };
     stacks.iter().map(tile).collect()
 }

@@ -325,6 +325,9 @@ pub struct Stack {
     pub pools: Vec<String>,
     /// The ids of the valid licenses in the stack.
     pub licenses: Vec<String>,
+    /// The bytes that are billed for today; absent unless adjustments or corrections have changed `used_bytes`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adjusted_bytes: Option<u64>,
 }
 
 string_enum! {

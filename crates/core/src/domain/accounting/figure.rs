@@ -10,7 +10,7 @@
 //! | late usage | no | no | yes |
 //! | the adjustment of a pool | no | no | yes |
 //! | a figure that is set for a slave | no | if the net sum is negative | yes |
-//! | an estimate for a slave | no | no | what reports have not replaced |
+//! | an estimate for a slave | no | like a figure, unless the day had no usage | what reports have not replaced |
 //! | the move of a slave's day | no | no | yes |
 //!
 //! | figure | views |
@@ -24,7 +24,7 @@ use super::volume::Volume;
 use super::withdrawal::{self, Meter};
 use super::{correction, late_usage};
 use crate::domain::event::DayUse;
-use crate::domain::name::SlaveId;
+use crate::domain::name::{Name, SlaveId};
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
@@ -69,6 +69,14 @@ pub fn billed(state: &State, day: Day, reported: Volume) -> Volume {
 pub fn billed_to_pool(state: &State, day: Day, pool: Option<PoolUid>, reported: u64) -> u64 {
     let late = late_usage::of_pool(state, day, pool);
     reported.saturating_add(late).saturating_add_signed(manual_change(state, day, pool))
+}
+
+/// Returns the billed bytes of a stack on a day, given the reported ones.
+#[must_use]
+pub fn billed_to_stack(state: &State, day: Day, stack: &Name, reported: u64) -> u64 {
+    let meter = Meter::Stack(stack.clone());
+    let of_stack = changes(state, day, day).filter(|(target, _)| meter.includes(state, target.pool));
+    reported.saturating_add_signed(of_stack.map(|(_, bytes)| bytes).fold(0, i64::saturating_add))
 }
 
 /// Returns the bytes of a slave's day after its corrections, in all pools, given the reported ones.

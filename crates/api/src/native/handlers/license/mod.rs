@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use hex::FromHex as _;
 use hyper::StatusCode;
+use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::license::in_force::is_fallback;
@@ -99,7 +100,7 @@ pub(in crate::native) async fn activate_group(call: &mut Call) -> Result {
 pub(in crate::native) fn list_stacks(call: &Call) -> Result {
     list::response(call, Some(call.view().state.licensing.stacks.len()), |view, after, limit| {
         let stacks = stack::stacks(&view.state, after);
-        Rows::collect(stacks.map(|view| (&view.stack.id, Some(stack(view)))), limit)
+        Rows::collect(stacks.map(|one| (&one.stack.id, Some(stack(&view.state, one)))), limit)
     })
 }
 
@@ -107,7 +108,7 @@ pub(in crate::native) fn get_stack(call: &Call) -> Result {
     let state = &call.view().state;
     let id = call.path_param(0);
     let view = stack::stack(state, &id.to_lowercase()).ok_or_else(|| missing("stack", id))?;
-    Ok(Response::ok(&stack(view)))
+    Ok(Response::ok(&stack(state, view)))
 }
 
 fn key(key: &TrustedKey) -> schema::Key {
@@ -330,8 +331,9 @@ fn one_group(state: &State, name: &str) -> Result {
     Ok(Response::ok(&group(stored)))
 }
 
-fn stack(view: StackView<'_>) -> schema::Stack {
+fn stack(state: &State, view: StackView<'_>) -> schema::Stack {
     let stack = view.stack;
+    let billed = figure::billed_to_stack(state, state.calendar.today, &stack.id, view.used_bytes);
     schema::Stack {
         id: stack.id.to_string(),
         group: stack.group.to_string(),
@@ -347,5 +349,6 @@ fn stack(view: StackView<'_>) -> schema::Stack {
         sourcetypes: stack.sourcetypes.as_ref().map(name_list),
         pools: view.pools().map(|pool| pool.name.to_string()).collect(),
         licenses: view.licenses().map(|license| hex::encode(license.id)).collect(),
+        adjusted_bytes: (billed != view.used_bytes).then_some(billed),
     }
 }
