@@ -36,6 +36,7 @@ enum Case {
     ForgottenSlave,
     LateUsage,
     Estimate,
+    RaisedEstimate,
     ReplacedEstimate,
     RefusedRepeat,
     Unknown,
@@ -220,14 +221,18 @@ impl Run {
 
         let figure_in = |pool: &Option<usize>| Some((*pool, model.days[day].corrections.get(&(slave, *pool))?.set?));
         let figures: Vec<(Option<usize>, Figure)> = pools.iter().filter_map(figure_in).collect();
-        let has_estimate = figures.iter().any(|(_, figure)| figure.arrived == 0);
+        let has_estimate = figures.iter().any(|(_, figure)| figure.is_estimate);
         let has_new_reports = figures.iter().any(|(pool, figure)| {
             model.days[day].arrived(|by, other| by == slave && (other == *pool || has_estimate)) > figure.arrived
         });
         self.cases.extend((has_estimate && has_new_reports).then_some(Case::ReplacedEstimate));
 
+        // The model does not know the order of reports, on which the move of an estimate depends.
+        let is_moved = |pool| model.days[day].corrections.get(&(slave, pool)).is_some_and(|one| one.moved.is_some());
+        let highest =
+            if pools.iter().copied().any(is_moved) { model.days[day].arrived(|by, _| by == slave) } else { u64::MAX };
         let (set, to) = match dice.below(10) {
-            0..5 => (Some(10 * dice.below(8)), None),
+            0..5 => (Some(highest.min(10 * dice.below(8))), None),
             5..8 if !has_estimate => (None, Some(dice.pick(&receivers))),
             _ => (None, None),
         };
@@ -278,7 +283,12 @@ impl Run {
             return;
         }
 
-        let set = set.map(|bytes| Figure { bytes, arrived, late }).or(old.set);
+        let is_estimate = |bytes| match old.set {
+            Some(same) if same.bytes == bytes && same.arrived == arrived => same.is_estimate,
+            _ => arrived == 0 || (bytes > arrived && day < model.today()),
+        };
+        let set = set.map(|bytes| Figure { bytes, arrived, late, is_estimate: is_estimate(bytes) }).or(old.set);
+        self.cases.extend(set.is_some_and(|set| set.is_estimate && set.arrived > 0).then_some(Case::RaisedEstimate));
         let change = model.days[day].change(key.0, set);
         let to = to.or(old.moved.map(|(to, _)| to)).filter(|to| Some(*to) != key.1);
         let moved = to.map(|to| (to, arrived as i64 + change));

@@ -135,7 +135,7 @@ impl Day {
     pub(crate) fn amended(&self, fits: impl Fn(&'static str, Option<usize>) -> bool) -> u64 {
         let figures =
             self.corrections.iter().filter(|((slave, pool), _)| fits(slave, *pool)).filter_map(|(_, it)| it.set);
-        let change = |Figure { bytes, arrived, late }| match arrived {
+        let change = |Figure { bytes, arrived, late, .. }| match arrived {
             0 => 0,
             _ if bytes >= arrived => (bytes - arrived) as i64,
             _ => -((arrived - late).saturating_sub(bytes) as i64),
@@ -143,11 +143,13 @@ impl Day {
         self.used(&fits).checked_add_signed(figures.map(change).sum()).expect("not below zero")
     }
 
-    /// What a figure adds to the bill. A day without usage is billed the greater of its figure and what arrives.
+    /// What a figure adds to the bill. An estimated day is billed the greater of its figure and what arrives.
     pub(crate) fn change(&self, slave: &str, figure: Option<Figure>) -> i64 {
         match figure {
             None => 0,
-            Some(Figure { bytes, arrived: 0, .. }) => bytes.saturating_sub(self.arrived(|by, _| by == slave)) as i64,
+            Some(Figure { bytes, is_estimate: true, .. }) => {
+                bytes.saturating_sub(self.arrived(|by, _| by == slave)) as i64
+            }
             Some(Figure { bytes, arrived, .. }) => bytes as i64 - arrived as i64,
         }
     }
@@ -181,6 +183,8 @@ pub(crate) struct Figure {
     pub bytes: u64,
     pub arrived: u64,
     pub late: u64,
+    /// True if the day had no usage, or had ended with less.
+    pub is_estimate: bool,
 }
 
 /// A seat, or a place in the queue.

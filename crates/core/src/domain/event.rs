@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::oidc::OidcEvent;
 use super::account::user::{Right, Token, User};
+use super::accounting::acceptance::{LossesAccepted, ReopenLosses};
 use super::accounting::adjustment::Adjustment;
 use super::accounting::correction::UsageCorrected;
 use super::accounting::notice::NoticeEvent;
@@ -248,6 +249,12 @@ pub enum Event {
     UsageSettled(SettleUsage),
     /// When a license's expiry was accepted, what remains of these allowances was too small for the recent use.
     ShortagesRecorded { license: LicenseId, short: Short },
+    /// Some entries of one slave were accepted.
+    LossesAccepted(Box<LossesAccepted>),
+    /// What was accepted for some days of one slave was taken back.
+    LossesReopened(ReopenLosses),
+    /// What was left of some estimates was removed.
+    EstimatesDropped(Box<UsageCorrected>),
 }
 
 /// A usage report and its result.

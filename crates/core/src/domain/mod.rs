@@ -140,6 +140,9 @@ fn decide_command<'a>(
         Command::UndoAdjustment(request) => accounting::adjustment::undo(state, request),
         Command::SettleUsage(request) => accounting::settlement::settle(state, request),
         Command::CorrectUsage(request) => accounting::correction::correct(state, &actor.user, request),
+        Command::DropEstimates(request) => accounting::correction::drop_estimates(state, &actor.user, request),
+        Command::AcceptLosses(request) => accounting::acceptance::accept(state, &actor.user, request),
+        Command::ReopenLosses(request) => accounting::acceptance::reopen(state, request),
         Command::ReportNotices(request) => accounting::notice::report(state, &actor.user, request),
         Command::Source(command) => source::decide(state, actor, command),
         // The inner command is decided first, so that its "not found" can take precedence over a failed condition.
@@ -223,6 +226,9 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UsageAdjusted(adjustment) => accounting::adjustment::adjusted(state, adjustment),
         Event::UsageSettled(event) => accounting::settlement::settled(state, event),
         Event::UsageCorrected(event) => accounting::correction::corrected(state, event),
+        Event::EstimatesDropped(event) => accounting::correction::estimates_dropped(state, event),
+        Event::LossesAccepted(event) => accounting::acceptance::accepted(state, event),
+        Event::LossesReopened(event) => accounting::acceptance::reopened(state, event),
         Event::Notice(event) => accounting::notice::evolve(state, event),
         Event::Source(event) => source::evolve(state, event),
         Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
@@ -243,6 +249,7 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     accounting::demand::close_day(state);
     accounting::lost::close_day(state, &closed.calendar);
     usage::day::closed(state, closed);
+    accounting::acceptance::forget_old(state);
     accounting::adjustment::forget_old(state);
     accounting::correction::forget_old(state);
     accounting::late_usage::forget_old(state);

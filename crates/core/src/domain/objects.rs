@@ -135,7 +135,13 @@ impl Event {
             Event::LateUsageReported(late) => of_report(&late.report),
             Event::UsageAdjusted(adjustment) => only(Object::Pool(&adjustment.pool_name)),
             Event::UsageSettled(settled) => settled.pool.iter().map(|pool| (Main, Object::Pool(pool))).collect(),
-            Event::UsageCorrected(corrected) => of_correction(corrected),
+            Event::UsageCorrected(corrected) | Event::EstimatesDropped(corrected) => of_correction(corrected),
+            Event::LossesAccepted(accepted) => {
+                let pools: BTreeSet<PoolUid> = accepted.losses.iter().filter_map(|loss| loss.pool).collect();
+                let pools = pools.into_iter().map(|pool| (Mentioned, Object::PoolUid(pool)));
+                std::iter::once((Main, Object::Slave(&accepted.slave))).chain(pools).collect()
+            }
+            Event::LossesReopened(reopened) => only(Object::Slave(&reopened.slave)),
             Event::DayClosed(closed) => {
                 smallvec![(Main, Object::Day(closed.day)), (Mentioned, Object::OverQuota(&closed.totals))]
             }

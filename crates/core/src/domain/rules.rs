@@ -339,5 +339,11 @@ predicates! {
     RULES_18 {
         /// A closed day keeps the usage of all slaves by pool, unless there are too many in total.
         keeps_all_slaves_by_pool,
+        /// The entries of a single slave can be accepted, and reopened.
+        accepts_losses_of_slaves,
+        /// A figure that raises a day which has ended is an estimate, and what reports leave of one needs a review.
+        reviews_estimates,
+        /// Forgetting the last agent of a silent host closes the silence of its teams.
+        closes_silences_of_teams,
     }
 }

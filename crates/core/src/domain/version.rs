@@ -105,6 +105,9 @@ impl<'a> VersionedObject<'a> {
             | Command::CorrectUsage(_)
             | Command::UndoAdjustment(_)
             | Command::SettleUsage(_)
+            | Command::AcceptLosses(_)
+            | Command::ReopenLosses(_)
+            | Command::DropEstimates(_)
             | Command::ReportNotices(_)
             | Command::ReportLateUsage { .. } => None,
         }

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
+use quartermaster_core::domain::accounting::acceptance::{Cause, Loss, LossesAccepted};
 use quartermaster_core::domain::accounting::adjustment::{AdjustUsage, Adjustment, Target};
 use quartermaster_core::domain::accounting::correction::{Author, CorrectUsage, SlaveDay, UsageCorrected};
+use quartermaster_core::domain::accounting::notice::NoticeKey;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::accounting::withdrawal::{Meter, Withdrawal};
@@ -54,6 +56,19 @@ pub(crate) fn sample_correction() -> (Command, Event) {
     let author = Author { user: "ann".into(), at: Moment(9), reason };
     let event = UsageCorrected { usage, set, index, move_to: Some(3), earlier_receivers: vec![4], author, withdrawals };
     (Command::CorrectUsage(Box::new(request)), Event::UsageCorrected(Box::new(event)))
+}
+
+/// Returns a loss of each cause.
+pub(crate) fn sample_losses(day: Day) -> Vec<Loss> {
+    let key = NoticeKey { slave: "db-1".into(), since: Moment(9), subject: "a.log".into() };
+    let causes = [Cause::Silence, Cause::MissedDays, Cause::Notice(key), Cause::Refusals(Moment(9)), Cause::Estimate];
+    causes.map(|cause| Loss { days: Days::only(day), pool: Some(2), cause }).into()
+}
+
+pub(crate) fn sample_acceptance() -> Event {
+    let (days, losses) = (Days::only(Day(7)), sample_losses(Day(7)));
+    let author = Author { user: "ann".into(), at: Moment(9), reason: "lost".into() };
+    Event::LossesAccepted(Box::new(LossesAccepted { slave: "db-1".into(), days, losses, author }))
 }
 
 fn world() -> World {

@@ -2,6 +2,7 @@
 //! chunk, which the replica's `tests/released.rs` checks.
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
+use quartermaster_core::domain::accounting::acceptance::AcceptLosses;
 use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
 use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
 use quartermaster_core::domain::accounting::settlement::{self, Days};
@@ -14,7 +15,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Level, Report};
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, State};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, RULES_18, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::backlog::BacklogReport;
@@ -180,6 +181,25 @@ fn state_under_rules_17() -> State {
     state
 }
 
+/// Returns a state with an estimate during a silence, and an accepted loss of each cause.
+fn state_under_rules_18() -> State {
+    let mut world = World::licensed_under(RULES_18, 100);
+    let day = world.ledger.state.calendar.today;
+    world.run(world.admin(), Command::ReportUsage { reports: [report("db-1", 1, 5)].into() });
+    world.now += 2 * DAY_MS;
+    world.pass();
+
+    let usage = vec![(SlaveDay { day, slave: "db-1".into(), pool: None }, 5)];
+    let estimate = CorrectUsage { usage, set: Some(7), index: None, move_to: None, reason: "outage".into() };
+    let (days, losses) = (Days::only(day), crate::accounting::sample_losses(day));
+    let acceptance = AcceptLosses { slave: "db-1".into(), days, losses, reason: "lost".into() };
+    for command in [Command::CorrectUsage(Box::new(estimate)), Command::AcceptLosses(Box::new(acceptance))] {
+        let outcome = world.run(world.admin(), command);
+        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    }
+    world.ledger.state
+}
+
 /// The first release's checkpoint. Earlier numbers were of builds before it.
 const FIRST_CHECKPOINT: usize = 8;
 
@@ -220,6 +240,7 @@ fn the_checkpoints_of_later_rules_are_loaded_and_written_again_unchanged() {
         ("checkpoint-rules-15", state_under_rules_15()),
         ("checkpoint-rules-16", state_under_rules_16()),
         ("checkpoint-rules-17", state_under_rules_17()),
+        ("checkpoint-rules-18", state_under_rules_18()),
     ] {
         let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
         let golden: Vec<_> = golden_lines(name, &today).into_iter().map(|(_, chunk)| chunk).collect();

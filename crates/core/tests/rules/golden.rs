@@ -188,6 +188,7 @@ fn events() -> Vec<Event> {
         crate::accounting::sample_correction().1,
         Event::UsageSettled(SettleUsage { days: Days { from: Day(7), to: Day(9) }, pool: Some("web".into()) }),
         Event::ShortagesRecorded { license: id, short: [["seats".into(), "review".into()]].into() },
+        crate::accounting::sample_acceptance(),
     ])
     .collect()
 }

@@ -130,6 +130,12 @@ events! {
         days: Vec<super::ReportedDay>, set_bytes: Option<u64>, index: Option<String>, move_to: Option<String>,
         reason: String, withdrawals: Vec<super::Withdrawal>,
     }
+    /// What was left of these days' estimates was removed.
+    EstimatesDropped { days: Vec<super::ReportedDay>, reason: String, withdrawals: Vec<super::Withdrawal> }
+    /// The entries of one slave were accepted, without a change of its usage.
+    LossesAccepted { slave: String, from: Date, to: Date, reason: String }
+    /// What was accepted for one slave was taken back.
+    LossesReopened { slave: String, from: Date, to: Date }
     /// A usage report for a final day was either counted or refused. `pool` and `bytes` are given in both cases.
     LateUsageReported {
         slave: String, sequence: Option<u64>, epoch: String, status: String, reason: Option<String>, day: Date,

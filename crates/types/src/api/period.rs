@@ -95,11 +95,15 @@ impl DayState {
     /// Lists the days that have this state, such as `2026-03-02, 2026-03-29 to 2026-03-31`.
     #[must_use]
     pub fn days_in(self, ranges: &[DayRange]) -> String {
-        let text = |DayRange { from, to, .. }: &DayRange| {
-            if from == to { from.to_string() } else { format!("{from} to {to}") }
-        };
+        let text = |range: &DayRange| range_text(range.from, range.to);
         ranges.iter().filter(|range| range.state == self).map(text).collect::<Vec<_>>().join(", ")
     }
+}
+
+/// Formats a range of days, as in `2026-11-02 to 2026-11-04`, or as a single date.
+#[must_use]
+pub fn range_text(from: Date, to: Date) -> String {
+    if from == to { from.to_string() } else { format!("{from} to {to}") }
 }
 
 /// Lists days that are in ascending order, in the form of [`DayState::days_in`].
@@ -123,8 +127,8 @@ pub struct PeriodCoverage {
     pub days: u32,
     /// True if the period has ended and all of it is covered.
     pub complete: bool,
-    /// True if the period is complete, all of its days are final, no adjustment is left out, and no known loss or
-    /// overlap is open.
+    /// True if the period is complete, all of its days are final, no adjustment is left out, and no known loss,
+    /// overlap or estimate is open.
     #[serde(default, rename = "final")]
     pub is_final: bool,
     /// The state of every day up to today, in order.

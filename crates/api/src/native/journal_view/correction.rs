@@ -9,20 +9,32 @@ use crate::native::views::accounting::name_of;
 
 pub(super) fn event(event: UsageCorrected, state: &State) -> schema::Event {
     let UsageCorrected { usage, set, index, move_to, earlier_receivers: _, author, withdrawals } = event;
-    let day = |(SlaveDay { day, slave, pool }, bytes)| schema::ReportedDay {
-        day: day.into(),
-        slave: slave.into(),
-        pool: name_of(state, pool),
-        bytes,
-    };
     schema::Event::UsageCorrected {
-        days: usage.into_iter().map(day).collect(),
+        days: days(usage, state),
         set_bytes: set,
         index: index.map(Into::into),
         move_to: name_of(state, move_to),
         reason: author.reason.into(),
         withdrawals: withdrawals.into_iter().map(|one| withdrawal(one, state)).collect(),
     }
+}
+
+pub(super) fn dropped(event: UsageCorrected, state: &State) -> schema::Event {
+    schema::Event::EstimatesDropped {
+        days: days(event.usage, state),
+        reason: event.author.reason.into(),
+        withdrawals: event.withdrawals.into_iter().map(|one| withdrawal(one, state)).collect(),
+    }
+}
+
+fn days(usage: Vec<(SlaveDay, u64)>, state: &State) -> Vec<schema::ReportedDay> {
+    let day = |(SlaveDay { day, slave, pool }, bytes)| schema::ReportedDay {
+        day: day.into(),
+        slave: slave.into(),
+        pool: name_of(state, pool),
+        bytes,
+    };
+    usage.into_iter().map(day).collect()
 }
 
 fn withdrawal(

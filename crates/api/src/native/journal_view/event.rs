@@ -3,6 +3,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use quartermaster_core::domain::account::user::{Token, User};
+use quartermaster_core::domain::accounting::acceptance::ReopenLosses;
 use quartermaster_core::domain::accounting::settlement::SettleUsage;
 use quartermaster_core::domain::cluster::backup::BackupEvent;
 use quartermaster_core::domain::event::{DayTotals, DayUse, Event, ReportCounted};
@@ -97,6 +98,16 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
             ApiEvent::UsageSettled { from: days.from.into(), to: days.to.into(), pool: pool.map(Into::into) }
         }
         Event::UsageCorrected(corrected) => super::correction::event(*corrected, state),
+        Event::EstimatesDropped(dropped) => super::correction::dropped(*dropped, state),
+        Event::LossesAccepted(accepted) => ApiEvent::LossesAccepted {
+            slave: accepted.slave.into(),
+            from: accepted.days.from.into(),
+            to: accepted.days.to.into(),
+            reason: accepted.author.reason.into(),
+        },
+        Event::LossesReopened(ReopenLosses { slave, days }) => {
+            ApiEvent::LossesReopened { slave: slave.into(), from: days.from.into(), to: days.to.into() }
+        }
         Event::Gate(event) => gate::event(*event, state),
         Event::Notice(event) => super::notice::event(*event),
         Event::Source(event) => source::event(event),

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::acceptance::{self, Cause};
 use super::adjustment::Target;
 use super::correction::SlaveDay;
 use super::settlement::Days;
@@ -75,6 +76,12 @@ pub struct RefusedUsage {
 }
 
 impl RefusedUsage {
+    /// Returns true if an acceptance of this report's slave and day with this cause covers it.
+    #[must_use]
+    pub fn has_cause(&self, cause: &Cause) -> bool {
+        matches!(cause, Cause::Refusals(until) if self.at <= *until)
+    }
+
     fn size(&self) -> usize {
         ENTRY_BYTES + self.slave.len() + self.epoch.len()
     }
@@ -265,8 +272,14 @@ pub fn pools_without_slaves(state: &State, day: Day) -> BTreeSet<Option<PoolUid>
     rests.into_iter().filter(|(_, rest)| *rest > 0).map(|(pool, _)| pool).collect()
 }
 
-/// Returns the refused reports of a range of days, in the order of the days.
+/// Returns the refused reports of a range of days that nobody has accepted, in the order of the days.
 pub fn refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &RefusedUsage> {
+    all_refused(state, from, to)
+        .filter(|one| !acceptance::covers(state, &one.slave, one.day, |cause| one.has_cause(cause)))
+}
+
+/// Like [`refused`], including the accepted ones.
+pub fn all_refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &RefusedUsage> {
     let later = state.accounting.late_usage.refused.range((from, 0_u64)..);
     later.map(|(_, refused)| refused).take_while(move |refused| refused.day <= to)
 }
@@ -299,7 +312,7 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
 /// Drops some refusals, which an operator has settled. Otherwise, one refused report would leave its day incomplete
 /// forever.
 pub(super) fn settle(state: &mut State, days: Days, is_settled: impl Fn(&RefusedUsage) -> bool) {
-    let settled = refused(state, days.from, days.to).filter(|refused| is_settled(refused));
+    let settled = all_refused(state, days.from, days.to).filter(|refused| is_settled(refused));
     let keys: Vec<(Day, u64)> = settled.map(|refused| (refused.day, refused.fingerprint)).collect();
     for key in keys {
         state.accounting.late_usage.remove_refusal(key);

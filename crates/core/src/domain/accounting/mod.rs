@@ -6,8 +6,9 @@
 //!
 //! An operator changes a pool's usage of a day with an *adjustment*, and a slave's with a *correction*, which can also
 //! withdraw a warning. In a *notice*, an agent says that a slave's usage may be wrong: incomplete, counted twice, or
-//! counted under the wrong name. An operator *settles* such a doubt by accounting for it.
+//! counted under the wrong name. An operator *settles* such a doubt by accounting for it, or *accepts* it.
 
+pub mod acceptance;
 pub mod adjustment;
 pub mod correction;
 pub mod demand;
@@ -25,8 +26,10 @@ pub mod withdrawal;
 
 use std::sync::Arc;
 
+use acceptance::{AcceptedLoss, Cause};
 use adjustment::{Adjustment, Target};
-use correction::{Basis, Correction, Corrections, estimate};
+use correction::estimate::{self, Evidence};
+use correction::{Basis, Correction, Corrections};
 use demand::{DayDemand, OpenDemand};
 use forgotten::DiscardedSequences;
 use late_usage::LateUsage;
@@ -85,6 +88,9 @@ pub struct Accounting {
     /// The silent or missed days that an operator has settled.
     settled_days: Map<SlaveId, Vec<Days>>,
     closed_silences: Map<SlaveId, Vec<ClosedSilence>>,
+
+    // This is empty before rules version 18.
+    accepted_losses: Map<SlaveId, Vec<AcceptedLoss>>,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -107,6 +113,8 @@ pub(super) enum Part {
     SettledDays(SlaveId, Vec<Days>),
     ClosedSilences(SlaveId, Vec<ClosedSilence>),
     CorrectionWithBasis(Arc<Correction>, Basis),
+    CorrectionWithEvidence(Arc<Correction>, Basis, Evidence),
+    AcceptedLosses(SlaveId, Vec<AcceptedLoss>),
 }
 
 impl Accounting {
@@ -130,6 +138,7 @@ impl Accounting {
             revised_days,
             settled_days,
             closed_silences,
+            accepted_losses,
         } = self;
 
         let [open_seats, open_workers] = open.clone();
@@ -146,14 +155,12 @@ impl Accounting {
             .chain(restored_at.map(Part::RestoredAt))
             .chain(adjustments.values().cloned().map(Part::Adjustment))
             .chain(forgotten)
-            .chain(corrections.stored().map(|(correction, basis)| match basis {
-                Some(basis) => Part::CorrectionWithBasis(correction, basis),
-                None => Part::Correction(correction),
-            }))
+            .chain(corrections.parts())
             .chain(withdrawals.values().cloned().map(Part::Withdrawal))
             .chain(revised_days.iter().map(|(day, at)| Part::RevisedDay(*day, *at)))
             .chain(settled_days.iter().map(|(slave, days)| Part::SettledDays(slave.clone(), days.clone())))
-            .chain(closed_silences.iter().map(|(slave, all)| Part::ClosedSilences(slave.clone(), all.clone())));
+            .chain(closed_silences.iter().map(|(slave, all)| Part::ClosedSilences(slave.clone(), all.clone())))
+            .chain(accepted_losses.iter().map(|(slave, all)| Part::AcceptedLosses(slave.clone(), all.clone())));
         (parts, late_usage, notices)
     }
 
@@ -170,12 +177,16 @@ impl Accounting {
             Part::RestoredAt(at) => self.restored_at = Some(at),
             Part::Adjustment(adjustment) => _ = self.adjustments.insert(adjustment.target.clone(), adjustment),
             Part::Forgotten(forgotten) => self.forgotten = forgotten,
-            Part::Correction(correction) => self.corrections.load(correction, None),
-            Part::CorrectionWithBasis(correction, basis) => self.corrections.load(correction, Some(basis)),
+            Part::Correction(correction) => self.corrections.load(correction, None, None),
+            Part::CorrectionWithBasis(correction, basis) => self.corrections.load(correction, Some(basis), None),
+            Part::CorrectionWithEvidence(correction, basis, evidence) => {
+                self.corrections.load(correction, Some(basis), Some(evidence));
+            }
             Part::Withdrawal(entry) => _ = self.withdrawals.insert((entry.day, entry.meter.clone()), entry),
             Part::RevisedDay(day, at) => _ = self.revised_days.insert(day, at),
             Part::SettledDays(slave, days) => _ = self.settled_days.insert(slave, days),
             Part::ClosedSilences(slave, all) => _ = self.closed_silences.insert(slave, all),
+            Part::AcceptedLosses(slave, all) => _ = self.accepted_losses.insert(slave, all),
         }
     }
 
@@ -197,12 +208,16 @@ impl Accounting {
         correction::redate(self, wrong);
         edit_by_slave(&mut self.settled_days, |days| days.redate(wrong));
         edit_by_slave(&mut self.closed_silences, |closed| closed.days.redate(wrong));
+        edit_by_slave(&mut self.accepted_losses, |accepted| accepted.loss.days.redate(wrong));
     }
 }
 
 /// Applies a counted report for an earlier day to what had been assumed about that day.
 pub(super) fn earlier_day_reported(state: &mut State, day: Day, slave: &str, pool: Option<PoolUid>, bytes: u64) {
     silence::reported(state, slave, day);
+    if acceptance::covers(state, slave, day, Cause::is_lack_of_reports) {
+        acceptance::remove(state, slave, Days::only(day), Cause::is_lack_of_reports);
+    }
     if estimate::exist_on(state, day) {
         estimate::reported(state, day, slave, pool, bytes);
     }

@@ -192,6 +192,12 @@ pub fn all(state: &State) -> impl Iterator<Item = &StoredNotice> {
     state.accounting.notices.by_key.values().map(Arc::as_ref)
 }
 
+/// Returns the notice with this key.
+#[must_use]
+pub fn get<'a>(state: &'a State, key: &NoticeKey) -> Option<&'a Notice> {
+    state.accounting.notices.by_key.get(key).map(|stored| &stored.notice)
+}
+
 /// Returns an event for each notice that changes. Notices for slaves that the account may not report for are ignored.
 pub(in crate::domain) fn report(state: &State, account: &Name, request: &ReportNotices) -> Result<Vec<Event>, Refusal> {
     request.check()?;

@@ -12,15 +12,15 @@
 //!
 //! Only the entries that exist at the time are settled. Undoing an adjustment or a figure opens them again, except for
 //! refused usage, which is deleted. Before rules version 17, any adjustment settles the notices and the refused usage
-//! of its pool and day, and nothing else does.
+//! of its pool and day, and nothing else does. The entries of a single slave are [accepted](super::acceptance) instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::correction::SlaveDay;
+use super::correction::{self, SlaveDay};
 use super::notice::{self, NoticeKey, NoticeKind};
-use super::{adjustment, late_usage, silence};
+use super::{acceptance, adjustment, late_usage, silence};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, SlaveId, check_range, shortened};
 use crate::domain::pool::PoolUid;
@@ -45,10 +45,21 @@ impl Days {
         Days { from: day, to: day }
     }
 
+    /// Returns the days that can be settled.
+    #[must_use]
+    pub fn kept(state: &State) -> Days {
+        Days { from: adjustment::first_day(state), to: state.calendar.today }
+    }
+
     /// Returns true if the day is in the range.
     #[must_use]
     pub fn contains(self, day: Day) -> bool {
         (self.from..=self.to).contains(&day)
+    }
+
+    /// Returns each day of the range.
+    pub fn iter(self) -> impl Iterator<Item = Day> {
+        (self.from.0..=self.to.0).map(Day)
     }
 
     /// Returns the days that both ranges have.
@@ -58,7 +69,7 @@ impl Days {
     }
 
     /// Returns the parts before and after another range.
-    fn without(self, other: Days) -> impl Iterator<Item = Days> {
+    pub(super) fn without(self, other: Days) -> impl Iterator<Item = Days> {
         let before = (self.from < other.from).then(|| Days { to: self.to.min(other.from.back(1)), ..self });
         let after = (self.to > other.to).then(|| Days { from: self.from.max(Day(other.to.0 + 1)), ..self });
         before.into_iter().chain(after)
@@ -108,18 +119,25 @@ pub fn pool_of(state: &State, slave: &str, day: Day) -> Option<PoolUid> {
     forgotten.map_or_else(|| expected_pool(state, slave, day), |closed| closed.pool)
 }
 
-/// Returns those of a slave's silent or missed days that are not settled, in order.
+/// Returns those of a slave's silent or missed days that are neither settled nor accepted, in order.
 #[must_use]
 pub fn open_days(state: &State, slave: &str, days: Days) -> Vec<Days> {
     let settled = state.accounting.settled_days.get(slave).into_iter().flatten();
+    let accepted = acceptance::of_slave(state, slave).filter(|loss| loss.cause.is_lack_of_reports());
+    let settled = settled.chain(accepted.map(|loss| &loss.days));
     settled.fold(vec![days], |open, settled| open.into_iter().flat_map(|days| days.without(*settled)).collect())
+}
+
+/// Checks that these days are kept, and have begun.
+pub(super) fn check_days(state: &State, days: Days) -> Result<(), Refusal> {
+    let today = state.calendar.today.0.into();
+    check_range(Word::DAY_NUMBER, days.from.0.into(), adjustment::first_day(state).0.into(), today)?;
+    check_range(Word::DAY_NUMBER, days.to.0.into(), days.from.0.into(), today)
 }
 
 pub(in crate::domain) fn settle(state: &State, request: &SettleUsage) -> Result<Vec<Event>, Refusal> {
     let SettleUsage { days, pool } = request;
-    let today = state.calendar.today.0.into();
-    check_range(Word::DAY_NUMBER, days.from.0.into(), adjustment::first_day(state).0.into(), today)?;
-    check_range(Word::DAY_NUMBER, days.to.0.into(), days.from.0.into(), today)?;
+    check_days(state, *days)?;
     if let Some(name) = pool.as_ref().filter(|_| pools_named(state, pool.as_ref()).is_empty()) {
         return Err(Refusal::NoSuchPool { pool: shortened(name) });
     }
@@ -162,6 +180,19 @@ pub(super) fn mark_slaves(state: &mut State, usage: &[&SlaveDay], is_settled: bo
     mark(state, Sort::All, is_settled, |_, entry| {
         let of_slave = days.get(entry.slave).into_iter().flatten().copied();
         of_slave.filter(|day| entry.days.contains(*day)).map(Days::only).collect()
+    });
+}
+
+/// Opens the entries of a slave that were settled with those of its pool. The state does not say which command has settled
+/// a day, so one that has a figure or an adjustment stays as it is.
+pub(super) fn reopen_slave(state: &mut State, slave: &SlaveId, days: Days) {
+    mark(state, Sort::All, false, |state, entry| {
+        let Some(days) = entry.days.overlap(days).filter(|_| entry.slave == slave.as_str()) else { return Vec::new() };
+        let is_accounted_for = |day: Day| {
+            correction::of_slave(state, day, slave).any(|one| one.set.is_some())
+                || adjustment::of_pool(state, day, pool_of(state, slave, day)).next().is_some()
+        };
+        days.iter().filter(|day| !is_accounted_for(*day)).map(Days::only).collect()
     });
 }
 

@@ -14,7 +14,7 @@ use crate::domain::gate::agent::{Agent, AgentKey, silent_hosts};
 use crate::domain::name::SlaveId;
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::Slave;
-use crate::domain::slave::transient::host_of;
+use crate::domain::slave::transient::{host_of, is_transient};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::usage::is_silent;
@@ -77,6 +77,13 @@ fn since(state: &State, slave: &Slave, hosts: &BTreeMap<&str, Moment>) -> Option
     is_long(state, since).then_some(since)
 }
 
+/// Returns the beginning of one slave's long silence.
+pub(super) fn of_slave(state: &State, id: &str) -> Option<Moment> {
+    let slave = metered(state, state.slaves.get(id).map(AsRef::as_ref).into_iter()).next()?;
+    let hosts = if host_of(id).is_some() { silent_hosts(state) } else { BTreeMap::new() };
+    since(state, slave, &hosts)
+}
+
 /// Returns the hosts that have a silent agent, unless that agent has since appeared under a new host name.
 fn stopped_hosts(state: &State) -> BTreeSet<&str> {
     let agents = state.gates.agents.by_key();
@@ -114,13 +121,36 @@ pub fn closed_on<'a>(state: &'a State, slave: &str, day: Day) -> Option<&'a Clos
 
 /// Closes the silence of a slave that is about to be forgotten. It ends yesterday, because the slave is now retired.
 pub(in crate::domain) fn close(state: &mut State, id: &SlaveId) {
-    if !state.rules.closes_silences() || state.accounting.closed_silences.len() >= MAX_CLOSED {
+    if let Some(since) = of_slave(state, id).filter(|_| state.rules.closes_silences()) {
+        store(state, id, since);
+    }
+}
+
+/// Closes the silence of the teams on the host of an agent that is about to be forgotten. Without the agent, they would
+/// look idle, and their days would leave the statement.
+pub(in crate::domain) fn close_teams(state: &mut State, key: &AgentKey) {
+    let agents = state.gates.agents.by_key();
+    let is_dead = |agent: &&Agent| is_long(state, agent.last_seen) && !agent.is_ephemeral();
+    let Some(agent) = agents.get(key).filter(is_dead).filter(|_| state.rules.closes_silences_of_teams()) else {
+        return;
+    };
+    if agents.keys().any(|other| other.host == key.host && other != key) {
         return;
     }
 
-    let hosts = if host_of(id).is_some() { silent_hosts(state) } else { BTreeMap::new() };
-    let slave = metered(state, state.slaves.get(id).map(AsRef::as_ref).into_iter()).next();
-    let Some(since) = slave.and_then(|slave| since(state, slave, &hosts)) else { return };
+    let hosts = BTreeMap::from([(key.host.as_str(), agent.last_seen)]);
+    let on_host = state.slaves.values().filter(|slave| host_of(&slave.id) == Some(&key.host));
+    let teams = metered(state, on_host.map(AsRef::as_ref)).filter(|slave| is_transient(state, slave));
+    let silent: Vec<_> = teams.filter_map(|team| Some((team.id.clone(), since(state, team, &hosts)?))).collect();
+    for (id, since) in silent {
+        store(state, &id, since);
+    }
+}
+
+fn store(state: &mut State, id: &SlaveId, since: Moment) {
+    if state.accounting.closed_silences.len() >= MAX_CLOSED {
+        return;
+    }
 
     let to = state.calendar.today.back(1);
     let days = Days { from: state.calendar.estimated_day_of(since).min(to), to };

@@ -3,7 +3,7 @@
 //! A day is over if its reported bytes exceed its quota, and still do after the net sum of the
 //! [amendments](super::correction::Amendment) in that pool or stack. For example, with 50 GB reported and a quota of
 //! 10 GB, setting one slave 45 GB lower *withdraws* the warning, unless another is set more than 5 GB higher. Moves,
-//! estimates and adjustments do not count, and no correction adds a warning.
+//! adjustments and estimates for days without usage do not count, and no correction adds a warning.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

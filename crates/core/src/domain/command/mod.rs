@@ -12,8 +12,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, UserCommand};
+use super::accounting::acceptance::{AcceptLosses, ReopenLosses};
 use super::accounting::adjustment::AdjustUsage;
-use super::accounting::correction::CorrectUsage;
+use super::accounting::correction::{CorrectUsage, DropEstimates};
 use super::accounting::notice::ReportNotices;
 use super::accounting::settlement::SettleUsage;
 use super::cluster::backup::{BackupCommand, ChangeSchedule};
@@ -217,4 +218,10 @@ pub enum Command {
     UndoAdjustment(Box<AdjustUsage>),
     /// Accepts a pool's usage as it is, although data is missing or may have been counted twice.
     SettleUsage(SettleUsage),
+    /// Accepts some days of one slave as they are.
+    AcceptLosses(Box<AcceptLosses>),
+    /// Takes back what was accepted for some days of one slave.
+    ReopenLosses(ReopenLosses),
+    /// Removes what is left of estimates.
+    DropEstimates(Box<DropEstimates>),
 }

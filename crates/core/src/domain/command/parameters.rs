@@ -79,6 +79,11 @@ impl RefusedRequest {
                 let first = request.usage.first().map_or("", |(usage, _)| &usage.slave);
                 RefusedRequest::new(first, &[(Word::BYTES, request.set)])
             }
+            Command::AcceptLosses(request) => RefusedRequest::new(&request.slave, &[]),
+            Command::ReopenLosses(request) => RefusedRequest::new(&request.slave, &[]),
+            Command::DropEstimates(request) => {
+                RefusedRequest::new(request.usage.first().map_or("", |(usage, _)| &usage.slave), &[])
+            }
             Command::Gate(command) => RefusedRequest::new(command.object(), &[]),
             Command::Source(command) => RefusedRequest::new(command.source(), &[]),
             Command::User(command) => user(command),

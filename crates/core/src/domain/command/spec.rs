@@ -13,7 +13,9 @@ use crate::domain::rules::Rules;
 use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17};
+use crate::domain::state::{
+    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17, RULES_18,
+};
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -135,6 +137,9 @@ impl Command {
             Command::CorrectUsage(_) => {
                 dated(Kind::CorrectUsage, CLUSTER).since(RULES_16, "correcting a slave's usage")
             }
+            Command::AcceptLosses(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_18, "accepting one slave's loss"),
+            Command::ReopenLosses(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_18, "reopening a slave's loss"),
+            Command::DropEstimates(_) => dated(Kind::CorrectUsage, CLUSTER).since(RULES_18, "dropping an estimate"),
 
             Command::Ticket(command) => ticket(command),
             Command::Node(command) => node(command),

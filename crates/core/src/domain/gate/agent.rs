@@ -98,6 +98,12 @@ impl Agent {
         self.last_seen.plus_ms(silence_ms(state)) < state.now
     }
 
+    /// Returns true if the agent has declared that its host is short-lived.
+    #[must_use]
+    pub fn is_ephemeral(&self) -> bool {
+        self.expires < self.last_seen.plus_ms(KEPT_MS)
+    }
+
     /// Returns the kind and description of each problem. Those that a silent agent reported are out of date.
     #[must_use]
     pub fn current_problems(&self, state: &State) -> Vec<(&'static str, &str)> {

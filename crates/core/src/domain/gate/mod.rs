@@ -180,6 +180,9 @@ pub(super) fn evolve(state: &mut State, event: &GateEvent) {
     if let GateEvent::Changed { pool, state: GateState::Closed, .. } = event {
         super::accounting::demand::gate_closed(state, pool);
     }
+    if let GateEvent::AgentForgotten { key } = event {
+        super::accounting::silence::close_teams(state, key);
+    }
 
     let gates = Arc::make_mut(&mut state.gates);
     match event.clone() {

@@ -163,6 +163,7 @@ pub(in crate::domain) fn refresh_after(state: &mut State, event: &Event) {
             | Event::LicenseRevoked { .. }
             | Event::WarningsReset { .. }
             | Event::UsageCorrected(_)
+            | Event::EstimatesDropped(_)
             | Event::GroupActivated { .. }
             | Event::DayClosed(_)
             | Event::CalendarChanged { .. }

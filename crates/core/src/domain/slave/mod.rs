@@ -264,6 +264,7 @@ pub(super) fn forget(state: &State, id: &Name) -> Result<Vec<Event>, Refusal> {
 }
 
 pub(super) fn forgotten(state: &mut State, id: &SlaveId) {
+    super::accounting::correction::estimate::slave_removed(state, id);
     let slave = state.slaves.remove(id).expect("a forgotten slave reported before");
     for (pool, _) in &slave.by_pool {
         state.placements.pool_users.remove(&(*pool, id.clone().into()));

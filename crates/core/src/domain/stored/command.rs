@@ -9,8 +9,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::account::user::UserCommand;
+use crate::domain::accounting::acceptance::{AcceptLosses, ReopenLosses};
 use crate::domain::accounting::adjustment::AdjustUsage;
-use crate::domain::accounting::correction::CorrectUsage;
+use crate::domain::accounting::correction::{CorrectUsage, DropEstimates};
 use crate::domain::accounting::notice::ReportNotices;
 use crate::domain::accounting::settlement::SettleUsage;
 use crate::domain::cluster::InitCluster;
@@ -89,6 +90,9 @@ pub(in crate::domain) enum StoredCommand {
     UndoAdjustment(Box<AdjustUsage>),
     SettleUsage(SettleUsage),
     AcceptShownExpiry { licenses: Vec<LicenseId>, undo: bool, short: BTreeMap<LicenseId, Short> },
+    AcceptLosses(Box<AcceptLosses>),
+    ReopenLosses(ReopenLosses),
+    DropEstimates(Box<DropEstimates>),
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -156,7 +160,10 @@ conversions! {
         ReportNotices(inner),
         CorrectUsage(inner),
         UndoAdjustment(inner),
-        SettleUsage(inner);
+        SettleUsage(inner),
+        AcceptLosses(inner),
+        ReopenLosses(inner),
+        DropEstimates(inner);
 
     [StoredCommand::AcceptExpiry { licenses, undo }] <=> [Command::AcceptExpiry { licenses, undo, short: None }];
     [StoredCommand::AcceptShownExpiry { licenses, undo, short }]

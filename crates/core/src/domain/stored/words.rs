@@ -67,6 +67,7 @@ macro_rules! words {
 
 // A released text must never change or be removed. `tests/golden/words` has a copy of this table.
 words! {
+    ACCEPTED_LOSSES = "accepted losses",
     ACCOUNT_LICENSES = "licenses for accounts, removed ones too",
     ADDRESS = "address",
     ADJUSTMENTS = "adjustments",

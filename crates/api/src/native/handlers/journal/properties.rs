@@ -126,7 +126,14 @@ impl Properties {
             Event::UsageSettled(SettleUsage { days, pool }) => {
                 standalone(pool.as_deref().unwrap_or(Statement::NO_POOL)).text("settled", days_text(*days))
             }
-            Event::UsageCorrected(event) => correction(event, state),
+            Event::UsageCorrected(event) => correction(event, "corrections", state),
+            Event::EstimatesDropped(event) => correction(event, "estimates", state),
+            Event::LossesAccepted(event) => {
+                standalone(label(state, &event.slave)).text("accepted", days_text(event.days))
+            }
+            Event::LossesReopened(event) => {
+                standalone(label(state, &event.slave)).text("reopened", days_text(event.days))
+            }
             _other => return None,
         })
     }
@@ -177,10 +184,11 @@ fn standalone(name: &str) -> Properties {
 }
 
 fn days_text(Days { from, to }: Days) -> String {
-    if from == to { from.to_string() } else { format!("{from} to {to}") }
+    quartermaster_types::api::range_text(from.into(), to.into())
 }
 
-fn correction(event: &UsageCorrected, state: &State) -> Properties {
+/// `removed` says what the event has removed if it neither sets nor moves usage.
+fn correction(event: &UsageCorrected, removed: &'static str, state: &State) -> Properties {
     let slaves: BTreeSet<String> = event.usage.iter().map(|(one, _)| label(state, &one.slave).to_owned()).collect();
     let pool_name = |pool| views::accounting::name_of(state, pool).unwrap_or_else(|| Statement::NO_POOL.to_owned());
     let days = event.usage.iter().map(|(one, _)| one.day);
@@ -188,7 +196,7 @@ fn correction(event: &UsageCorrected, state: &State) -> Properties {
     let reported = event.usage.iter().map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
 
     standalone(&listed("usage of", slaves.iter()).unwrap_or_else(|| "usage".to_owned()))
-        .text("corrections", if event.set.is_none() && event.move_to.is_none() { "removed" } else { "" })
+        .text(removed, if event.set.is_none() && event.move_to.is_none() { "removed" } else { "" })
         .text("set to", event.set.map(quantity::human).unwrap_or_default())
         .text("moved to", event.move_to.map(|pool| pool_name(Some(pool))).unwrap_or_default())
         .text("on", days.unwrap_or_default())

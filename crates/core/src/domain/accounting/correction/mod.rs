@@ -7,21 +7,24 @@
 //! The state does not know what a slave reported on a closed day, so the command carries that. Reports that arrive after
 //! a correction count on top of it, unless it is an estimate.
 
-pub(in crate::domain) mod estimate;
+pub mod estimate;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::estimate::Evidence;
+use super::acceptance::{self, Cause};
 use super::adjustment::{self, MAX_ADJUSTMENTS, MAX_INDEX_CHARS, Target};
+use super::settlement::Days;
 use super::withdrawal::{self, Meter, Withdrawal};
-use super::{Accounting, figure, late_usage, settlement, volume};
+use super::{Accounting, Part, figure, late_usage, settlement, volume};
 use crate::domain::account::right::has_right;
 use crate::domain::account::user::Right;
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
-use crate::domain::name::{Map, Name, SlaveId, check_name, check_range, check_text, shortened};
+use crate::domain::name::{Map, Name, Set, SlaveId, check_name, check_range, check_text, shortened};
 use crate::domain::pool::PoolUid;
 use crate::domain::refusal::Refusal;
 use crate::domain::slave::MAX_ROW_BYTES;
@@ -55,7 +58,21 @@ pub struct CorrectUsage {
     pub reason: Name,
 }
 
-/// A [`CorrectUsage`] that was carried out.
+/// A request to remove what is left of estimates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DropEstimates {
+    /// The estimated usage, with its reported bytes.
+    pub usage: Vec<(SlaveDay, u64)>,
+    pub reason: Name,
+}
+
+impl DropEstimates {
+    fn as_undo(&self) -> CorrectUsage {
+        CorrectUsage { usage: self.usage.clone(), set: None, index: None, move_to: None, reason: self.reason.clone() }
+    }
+}
+
+/// A [`CorrectUsage`] or a [`DropEstimates`] that was carried out.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsageCorrected {
     pub usage: Vec<(SlaveDay, u64)>,
@@ -97,6 +114,9 @@ pub struct Amendment {
     /// `None` before rules version 17.
     #[serde(skip)]
     pub basis: Option<Basis>,
+    /// `None` unless this is an estimate that was set under rules version 18 or later.
+    #[serde(skip)]
+    pub evidence: Option<Evidence>,
 }
 
 /// The figures at the time of an amendment.
@@ -143,24 +163,33 @@ pub(super) struct Corrections {
     by_slave: Map<SlaveDay, Arc<Correction>>,
     /// Derived from `by_slave`.
     sums: Map<(Day, Option<PoolUid>), Sums>,
+    /// Also derived: the estimates that were set during a silence of their slave.
+    silent_days: Map<SlaveId, Set<SlaveDay>>,
 }
 
 impl Amendment {
-    /// Returns true if the figure was set for a day without usage, and gives way to reports.
+    /// Returns true if the figure gives way to reports.
     #[must_use]
     pub fn is_estimate(&self) -> bool {
-        self.basis.is_some_and(|basis| basis.reported == 0)
+        self.evidence.is_some() || self.basis.is_some_and(|basis| basis.reported == 0)
     }
 
     /// Returns the change that counts against the quota. Late usage never did, so removing it must not make room for
-    /// other slaves. An estimate does not count either, because a replay of the audit records cannot know how much of
-    /// it was left.
+    /// other slaves. A replay of the audit records cannot know how much of an estimate was left, so one for a day without
+    /// usage does not count, and any other counts as it was set.
     pub(super) fn counted(&self) -> i64 {
         match self.basis {
-            Some(_) if self.is_estimate() => 0,
+            Some(basis) if basis.reported == 0 => 0,
+            Some(basis) if self.is_estimate() => clamped(basis.raise().into()),
             Some(basis) if self.bytes < 0 => self.bytes.saturating_add_unsigned(basis.late).min(0),
             Some(_) | None => self.bytes,
         }
+    }
+}
+
+impl Basis {
+    const fn raise(self) -> u64 {
+        self.figure.saturating_sub(self.reported)
     }
 }
 
@@ -171,8 +200,18 @@ impl Correction {
         let Some(set) = &self.set else { return 0 };
         let Some(basis) = set.basis else { return reported.saturating_sub(self.reported) };
         // Reports in another pool show only in what is left of an estimate.
-        let replaced = if set.is_estimate() { basis.figure.saturating_sub(set.bytes.unsigned_abs()) } else { 0 };
+        let replaced = if set.is_estimate() { basis.raise().saturating_sub(set.bytes.unsigned_abs()) } else { 0 };
         reported.saturating_sub(basis.reported).max(replaced)
+    }
+
+    /// Returns the bytes that an estimate still adds.
+    #[must_use]
+    pub fn estimated_bytes(&self) -> u64 {
+        self.set.as_ref().filter(|set| set.is_estimate()).map_or(0, |set| set.bytes.unsigned_abs())
+    }
+
+    fn evidence(&self) -> Option<Evidence> {
+        self.set.as_ref()?.evidence
     }
 
     /// Returns the slave's bytes after the correction.
@@ -211,15 +250,19 @@ impl Corrections {
         self.by_slave.len()
     }
 
-    pub(super) fn stored(&self) -> impl Iterator<Item = (Arc<Correction>, Option<Basis>)> {
-        // The ignored field is rebuilt.
-        let Corrections { by_slave, sums: _ } = self;
-        by_slave.values().map(|correction| (Arc::clone(correction), correction.set.as_ref().and_then(|set| set.basis)))
+    pub(super) fn parts(&self) -> impl Iterator<Item = Part> {
+        // The ignored fields are rebuilt.
+        let Corrections { by_slave, sums: _, silent_days: _ } = self;
+        by_slave.values().cloned().map(|one| match (one.set.as_ref().and_then(|set| set.basis), one.evidence()) {
+            (Some(basis), Some(evidence)) => Part::CorrectionWithEvidence(one, basis, evidence),
+            (Some(basis), None) => Part::CorrectionWithBasis(one, basis),
+            (None, _) => Part::Correction(one),
+        })
     }
 
-    pub(super) fn load(&mut self, mut correction: Arc<Correction>, basis: Option<Basis>) {
+    pub(super) fn load(&mut self, mut correction: Arc<Correction>, basis: Option<Basis>, evidence: Option<Evidence>) {
         if let Some(set) = &mut Arc::make_mut(&mut correction).set {
-            set.basis = basis;
+            (set.basis, set.evidence) = (basis, evidence);
         }
         self.insert(correction);
     }
@@ -228,6 +271,9 @@ impl Corrections {
     fn insert(&mut self, correction: Arc<Correction>) {
         if correction.set.is_some() || correction.moved.is_some() {
             self.add_to_sums(&correction, 1);
+            if let Some(Evidence::SilentSince(_)) = correction.evidence() {
+                self.silent_days.entry(correction.usage.slave.clone()).or_default().insert(correction.usage.clone());
+            }
             self.by_slave.insert(correction.usage.clone(), correction);
         }
     }
@@ -235,6 +281,12 @@ impl Corrections {
     fn remove(&mut self, usage: &SlaveDay) -> Option<Arc<Correction>> {
         let correction = self.by_slave.remove(usage)?;
         self.add_to_sums(&correction, -1);
+        if let Some(days) = self.silent_days.get_mut(&usage.slave) {
+            days.remove(usage);
+            if days.is_empty() {
+                self.silent_days.remove(&usage.slave);
+            }
+        }
         Some(correction)
     }
 
@@ -310,9 +362,29 @@ pub(in crate::domain) fn correct(state: &State, user: &Name, request: &CorrectUs
     if !state.rules.corrects_slaves() {
         return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_16 });
     }
-    let mut event = checked(state, user, request)?;
+    completed(state, checked(state, user, request)?, Event::UsageCorrected, corrected)
+}
+
+/// Decides the removal of what is left of some estimates. Their days keep their moves.
+pub(in crate::domain) fn drop_estimates(
+    state: &State,
+    user: &Name,
+    request: &DropEstimates,
+) -> Result<Vec<Event>, Refusal> {
+    let mut event = checked(state, user, &request.as_undo())?;
+    event.usage.retain(|(usage, _)| get(state, usage).is_some_and(|old| old.estimated_bytes() > 0));
+    completed(state, event, Event::EstimatesDropped, estimates_dropped)
+}
+
+/// Checks the state that `apply` would leave, and returns the event with its withdrawals.
+fn completed(
+    state: &State,
+    mut event: UsageCorrected,
+    variant: fn(Box<UsageCorrected>) -> Event,
+    apply: fn(&mut State, &UsageCorrected),
+) -> Result<Vec<Event>, Refusal> {
     let mut after = state.clone();
-    corrected(&mut after, &event);
+    apply(&mut after, &event);
 
     if let Some(deficit) = deficit(state, &after, &event) {
         check_range(Word::SUBTRACTED_BYTES, deficit.subtracted, 0, deficit.available)?;
@@ -326,7 +398,7 @@ pub(in crate::domain) fn correct(state: &State, user: &Name, request: &CorrectUs
         meters.extend(Meter::of_pool(state, usage.pool).map(|meter| (usage.day, meter)));
     }
     event.withdrawals = withdrawal::after_correction(&after, meters, &event.author);
-    Ok(vec![Event::UsageCorrected(Box::new(event))])
+    Ok(vec![variant(Box::new(event))])
 }
 
 /// Checks a request, and returns its event without the withdrawals.
@@ -412,11 +484,31 @@ fn deficit(before: &State, after: &State, event: &UsageCorrected) -> Option<Defi
 }
 
 pub(in crate::domain) fn corrected(state: &mut State, event: &UsageCorrected) {
+    replace(state, event, |state, old, usage, reported| combine(state, old, usage, reported, event));
+}
+
+pub(in crate::domain) fn estimates_dropped(state: &mut State, event: &UsageCorrected) {
+    replace(state, event, |_, old, usage, reported| {
+        let moved =
+            old.and_then(|old| old.moved.clone()).map(|moved| Move { bytes: clamped(reported.into()), ..moved });
+        Correction { usage: usage.clone(), reported, set: None, moved }
+    });
+}
+
+/// Replaces the corrections of an event's usage. `new` takes the old correction, the usage and its reported bytes.
+fn replace(
+    state: &mut State,
+    event: &UsageCorrected,
+    new: impl Fn(&State, Option<&Correction>, &SlaveDay, u64) -> Correction,
+) {
     // A figure settles its day for as long as it stays.
     let mut figures = Vec::new();
     for (usage, reported) in &event.usage {
         let old = state.accounting.corrections.remove(usage);
-        let new = combine(state, old.as_deref(), usage, *reported, event);
+        let new = new(state, old.as_deref(), usage, *reported);
+        if old.as_ref().and_then(|old| old.set.as_ref()) != new.set.as_ref() {
+            acceptance::remove(state, &usage.slave, Days::only(usage.day), |cause| *cause == Cause::Estimate);
+        }
 
         let settles = |correction: &Correction| correction.set.as_ref().is_some_and(|set| set.basis.is_some());
         if (event.set.is_some() && settles(&new)) || (old.as_deref().is_some_and(settles) && !settles(&new)) {
@@ -461,8 +553,9 @@ fn combine(
         let author = author(same.as_ref().map(|set| &set.author));
         let basis = Basis { figure, reported, late: late_usage::of_slave(state, usage) };
         let basis = state.rules.keeps_set_figures().then_some(basis);
-        new.set =
-            (bytes != 0 || basis.is_some()).then(|| Amendment { bytes, index: event.index.clone(), author, basis });
+        let evidence = same.map_or_else(|| Evidence::of_figure(state, usage, figure, reported), |set| set.evidence);
+        let index = event.index.clone();
+        new.set = (bytes != 0 || basis.is_some()).then_some(Amendment { bytes, index, author, basis, evidence });
     }
 
     let earlier = old.and_then(|old| old.moved.as_ref());
@@ -502,6 +595,7 @@ pub(super) fn redate(accounting: &mut Accounting, wrong: WrongDays) {
             later.set = [later.set, earlier.set].into_iter().flatten().reduce(|sum, set| Amendment {
                 bytes: clamped(i128::from(sum.bytes) + i128::from(set.bytes)),
                 basis: None,
+                evidence: None,
                 ..sum
             });
             later.moved = [later.moved, earlier.moved]
