@@ -8,6 +8,7 @@ mod attention_histories;
 mod attention_levels;
 mod attention_metrics;
 mod changes;
+mod closing;
 mod conditions;
 mod console;
 pub(crate) mod corrections;

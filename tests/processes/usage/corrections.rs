@@ -130,3 +130,50 @@ fn options_of_the_two_forms_cannot_be_mixed() {
         assert!(output.exits(2).stderr().contains("--"), "{options}");
     }
 }
+
+#[test]
+fn a_month_is_closed_with_the_commands_that_its_statement_names() {
+    let cluster = Cluster::licensed(1);
+    cluster.run("pool create web --quota 1MB --slave web-*").succeeds();
+    let earlier = time(&cluster, -2);
+    let day = earlier.0.date_naive();
+    let report = |slave: &str, sequence: u64| {
+        cluster
+            .run(&format!("usage report --slave {slave} --sequence {sequence} --bytes 100B --time {earlier}"))
+            .succeeds();
+    };
+    ["web-1", "web-2", "web-3"].into_iter().for_each(|slave| report(slave, 1));
+
+    let adjust = format!("usage adjust --day {day} --slave web-1");
+    cluster.run(&format!("{adjust} --set 500B --reason outage")).succeeds().prints_to_stderr("This is an estimate");
+    report("web-1", 2);
+    let statement = || cluster.run(&format!("statement --from {day} --to {day}"));
+    statement()
+        .prints(": not final")
+        .prints("Volume: 700 B")
+        .prints(&format!("{adjust} --drop-estimate --reason TEXT"));
+
+    cluster.run(&format!("{adjust} --add 5B --reason lost")).exits(2).prints_to_stderr("--set");
+    cluster.run(&format!("{adjust} --add 0B --reason plausible")).succeeds().prints_to_stderr("settled the estimate");
+    statement().prints("ACCEPTED").prints("plausible");
+    cluster.run(&format!("{adjust} --reopen --reason doubt")).succeeds().prints_to_stderr("opened the estimate");
+    cluster.run(&format!("{adjust} --drop-estimate --reason arrived")).succeeds();
+    statement().prints("Volume: 400 B");
+
+    cluster.run("slave forget web-2 web-0 web-3").exits(7).prints_to_stderr("forgot slave web-3");
+    assert_eq!(cluster.get(0, "/api/v1/slaves")["total"], 1);
+}
+
+#[test]
+fn a_stack_shows_its_billed_figure_and_the_shares_of_a_pool_add_up() {
+    let cluster = Cluster::licensed(1);
+    cluster.run("pool create web --quota 1MB --slave web-*").succeeds();
+    for (slave, bytes) in [("web-1", "300B"), ("web-2", "100B")] {
+        cluster.run(&format!("usage report --slave {slave} --sequence 1 --bytes {bytes}")).succeeds();
+    }
+    let today = time(&cluster, 0).0.date_naive();
+    cluster.run(&format!("usage adjust --day {today} --pool web --subtract 200B --reason credit")).succeeds();
+
+    cluster.run("stack list").succeeds().prints("200 B (reported 400 B)");
+    cluster.run("pool show web").succeeds().prints(" 75 %").prints(" 25 %");
+}

@@ -61,7 +61,7 @@ fn usage_is_adjusted_and_every_history_takes_a_period() {
     let gap = json!({"slave": "A", "kind": "gap", "subject": "a.log", "from": now, "to": now});
     cluster.write("POST", "/api/v1/notices", &json!({"notices": [gap]}));
     let settle = format!("{adjust} --add 0B --reason TEXT");
-    cluster.run("statement --period recent").succeeds().prints(&settle);
+    cluster.run("statement --period recent").succeeds().prints(&settle.replace("--pool web", "--slave A"));
     cluster.run(&settle).succeeds().prints("settled the missing data of slave A");
     cluster.run(&format!("usage adjust --from {today} --to {today} --pool web --add 0B --reason again")).succeeds();
     cluster.run(&format!("{adjust} --undo --reason typo --dry-run")).succeeds();

@@ -1,4 +1,5 @@
-//! `usage adjust`: parses the options of both forms, and adjusts a pool's day. `correction` has the form for slaves.
+//! `usage adjust`: parses the options of all forms, adjusts a pool's day, and accepts entries. `correction` changes the
+//! usage of slaves.
 //!
 //! An adjustment changes a pool's usage in statements. A statement also lists what may be wrong with its figures, and
 //! the command says which of those entries it has settled.
@@ -6,7 +7,9 @@
 use std::collections::BTreeSet;
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Date, NewAdjustment, NewCorrection, QuotaState, Statement, UsageAdjustment};
+use quartermaster_client::types::{
+    Date, NewAdjustment, NewCorrection, QuotaState, Statement, UsageAdjustment, range_text,
+};
 use quartermaster_client::{Client, ClientError, Period, StatementScope};
 use quartermaster_presentation::fields::name;
 use quartermaster_types::quantity::{self, human};
@@ -16,7 +19,7 @@ use super::correction;
 use super::period::parse_date;
 use crate::list::{self, Names};
 use crate::print::plain;
-use crate::{Context, Failure};
+use crate::{Context, Failure, labels};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -26,13 +29,15 @@ Examples:
   quartermaster usage adjust --slave db-1 --day 2026-11-22 --undo --reason 'it was right'
   quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
   quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
-  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --pool web --add 0B --reason 'lost'
+  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --slave web-1 --add 0B --reason 'lost'
+  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --slave web-1 --reopen --reason 'found'
+  quartermaster usage adjust --day 2026-11-22 --slave web-1 --drop-estimate --reason 'it has reported'
 
 --reason is required, and --dry-run shows the result first. The corrections of different slaves add up.
 Only --set can withdraw a warning, and it also requires the `manage_trust` permission.
 
-A pool has one adjustment for each day and index; to change it, first remove it with --undo.
---add 0B changes no amount, and settles the pool's missing data and overlaps.";
+A pool's day has one adjustment, or one for each index; to change it, first remove it with --undo.
+--add 0B changes no amount. It accepts the open entries of one slave, or settles all of a pool.";
 
 #[derive(Debug, Args)]
 #[command(
@@ -50,8 +55,8 @@ pub(crate) struct Adjust {
     /// Last license day of that range
     #[arg(long, value_name = "DATE", value_parser = parse_date, requires = "from")]
     to: Option<Date>,
-    /// GUID or label of the slave whose usage was wrong, or a pattern such as web-* (repeatable, except with --set)
-    #[arg(long, group = "whose", value_parser = list::names, conflicts_with_all = ["no_pool", "add", "subtract"])]
+    /// GUID or label of the slave whose usage was wrong, or a pattern such as web-* (repeatable, except with --set, --add and --reopen)
+    #[arg(long, group = "whose", value_parser = list::names, conflicts_with_all = ["no_pool", "subtract"])]
     slave: Vec<Names>,
     /// Pool whose usage was wrong; with --slave, correct only what was counted in this pool
     #[arg(long, group = "whose", conflicts_with = "no_pool")]
@@ -62,7 +67,7 @@ pub(crate) struct Adjust {
     /// Also correct this index in statements by index
     #[arg(long)]
     index: Option<String>,
-    /// Right figure for the slave's whole day, from all of its scripts and agents; for a day without usage, an estimate
+    /// Right figure for the slave's whole day, from all of its scripts and agents; if it raises a past day, an estimate that reports replace
     #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size, requires = "slave", conflicts_with_all = ["add", "subtract"])]
     set: Option<i64>,
     /// Pool to bill the slave's usage to; `slave move` does that for future usage
@@ -71,12 +76,18 @@ pub(crate) struct Adjust {
     /// Amount to subtract from the pool's reported usage, such as 30GB
     #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size, conflicts_with = "add")]
     subtract: Option<i64>,
-    /// Amount to add to the pool's reported usage, or 0B to accept it as it is
+    /// Amount to add to the pool's reported usage, or 0B to accept the usage of the slave or the pool as it is
     #[arg(long, value_name = "SIZE", group = "change", value_parser = parse_size)]
     add: Option<i64>,
     /// Remove the pool's adjustment, or the corrections of the slaves
     #[arg(long, group = "change", conflicts_with_all = ["set", "move_to", "add", "subtract"])]
     undo: bool,
+    /// Take back what --add 0B has accepted for the slave; no amount changes
+    #[arg(long, group = "change", conflicts_with_all = ["set", "move_to", "add", "subtract", "undo"])]
+    reopen: bool,
+    /// Remove what is left of the slave's estimates, and keep any move
+    #[arg(long, group = "change", conflicts_with_all = ["set", "move_to", "add", "subtract", "undo", "reopen"])]
+    drop_estimate: bool,
 }
 
 fn parse_size(text: &str) -> Result<i64, String> {
@@ -91,6 +102,9 @@ impl Adjust {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (from, to) =
             self.day.or(self.from).zip(self.day.or(self.to)).ok_or_else(|| Failure::usage("--day is required"))?;
+        if !self.slave.is_empty() && (self.add.is_some() || self.reopen) {
+            return self.accept(context, from, to).await;
+        }
         if !self.slave.is_empty() {
             let mut request = NewCorrection::new(list::all(self.slave), from, to);
             request.pool = self.pool;
@@ -98,12 +112,13 @@ impl Adjust {
             request.index = self.index;
             request.move_to = self.move_to;
             request.undo = self.undo;
+            request.drop_estimate = self.drop_estimate;
             return correction::run(context, request).await;
         }
 
-        // clap waives `requires` for an option that conflicts with one that is present, such as `--slave` with `--add`.
-        if self.set.is_some() || self.move_to.is_some() {
-            return Err(Failure::usage("--set and --move-to require --slave"));
+        // clap waives `requires` for an option that conflicts with one that is present, such as `--slave` with `--no-pool`.
+        if self.set.is_some() || self.move_to.is_some() || self.reopen || self.drop_estimate {
+            return Err(Failure::usage("--set, --move-to, --reopen and --drop-estimate require --slave"));
         }
 
         // At most one of the two is given. With `--undo` neither is, and 0 bytes remove the previous adjustment.
@@ -120,21 +135,56 @@ impl Adjust {
         adjustment.keep_earlier = bytes != 0;
         adjust_pool(context, &adjustment).await
     }
+
+    /// Accepts the entries of one slave, or takes that back.
+    async fn accept(self, context: &Context, from: Date, to: Date) -> Result<(), Failure> {
+        if self.add.is_some_and(|bytes| bytes != 0) {
+            let failure = Failure::usage("with --slave, --add can only be 0B");
+            return Err(failure.hint("use --set for the slave's whole day, or --pool instead of --slave"));
+        }
+        if self.pool.is_some() || self.index.is_some() {
+            return Err(Failure::usage("a slave's entries are accepted or reopened without --pool and --index"));
+        }
+        let Ok([name]) = <[String; 1]>::try_from(list::all(self.slave)) else {
+            return Err(Failure::usage("--add 0B and --reopen take one slave at a time"));
+        };
+
+        let client = context.client.connect()?;
+        let mut request = NewAdjustment::new(from, None, 0);
+        request.slave = Some(labels::slave(&client, name).await?);
+        request.to = Some(to);
+        request.settle = (!self.reopen).then_some(true);
+        request.reopen = self.reopen;
+        send(context, &client, &request).await?;
+
+        let undo = if self.reopen { "" } else { "; --reopen in place of --add 0B takes this back" };
+        context.out.say(&format!("no amount has changed{undo}; see quartermaster statement --from {from} --to {to}"));
+        Ok(())
+    }
+}
+
+/// Sends a request, and says which entries it has settled or opened. Returns the statement from before.
+async fn send(context: &Context, client: &Client, request: &NewAdjustment) -> Result<Option<Statement>, Failure> {
+    let (from, to) = (request.day, request.to.unwrap_or(request.day));
+    let before = statement_of(client, from, to).await?;
+    client.adjust_usage(request).await?;
+
+    // The request has succeeded, so it must not fail for lack of a statement.
+    let after = statement_of(client, from, to).await.unwrap_or_default();
+    if let Some((before, after)) = before.as_ref().zip(after.as_ref()) {
+        let [old, new] = [before, after].map(|statement| entries(statement, request));
+        old.difference(&new).for_each(|entry| context.out.say(&format!("settled {entry}")));
+        new.difference(&old).for_each(|entry| context.out.say(&format!("opened {entry}")));
+        if old == new && request.slave.is_some() {
+            context.out.say("no entry of this slave has changed on these days");
+        }
+    }
+    Ok(before)
 }
 
 async fn adjust_pool(context: &Context, adjustment: &NewAdjustment) -> Result<(), Failure> {
     let (from, to) = (adjustment.day, adjustment.to.unwrap_or(adjustment.day));
-    let client = context.client.connect()?;
-    let before = statement_of(&client, from, to).await?;
-    client.adjust_usage(adjustment).await?;
-
-    // The request has succeeded, so it must not fail for lack of a statement.
-    let after = statement_of(&client, from, to).await.unwrap_or_default();
-    if let Some((before, after)) = before.as_ref().zip(after.as_ref()) {
-        let [old, new] = [before, after].map(|statement| entries(statement, adjustment.pool.as_deref()));
-        old.difference(&new).for_each(|entry| context.out.say(&format!("settled {entry}")));
-        new.difference(&old).for_each(|entry| context.out.say(&format!("opened {entry}")));
-    }
+    let before = send(context, &context.client.connect()?, adjustment).await?;
 
     let summary = match (adjustment.settle, before.and_then(|statement| replaced_by(&statement, adjustment)).as_deref())
     {
@@ -162,16 +212,20 @@ async fn statement_of(client: &Client, from: Date, to: Date) -> Result<Option<St
     }
 }
 
-/// Describes the entries of a pool that can be settled.
-fn entries(statement: &Statement, pool: Option<&str>) -> BTreeSet<String> {
-    let refused = statement.excluded_adjustments.iter().filter(|one| one.late && one.pool.as_deref() == pool);
-    let missing = statement.missing_data.iter().filter(|one| one.pool.as_deref() == pool);
-    let overlaps = statement.possible_overlaps.iter().filter(|one| one.pool.as_deref() == pool);
+/// Describes the entries that a request can settle. A slave may have been in several pools.
+fn entries(statement: &Statement, request: &NewAdjustment) -> BTreeSet<String> {
+    let is_affected = |pool: &Option<String>| request.slave.is_some() || *pool == request.pool;
+    let refused = statement.excluded_adjustments.iter().filter(|one| one.late && is_affected(&one.pool));
+    let missing = statement.missing_data.iter().filter(|one| is_affected(&one.pool));
+    let overlaps = statement.possible_overlaps.iter().filter(|one| is_affected(&one.pool));
+    let estimates = statement.open_estimates.iter().filter(|one| is_affected(&one.pool));
 
     let refused = refused.map(|one| format!("refused usage of {} ({})", one.change(), plain(&one.reason)));
     let missing = missing.map(|one| format!("the missing data of slave {} for {}", plain(&one.slave), one.days()));
     let overlaps = overlaps.map(|one| format!("the overlap of slave {} on {}", plain(&one.slave), one.day));
-    refused.chain(missing).chain(overlaps).collect()
+    let estimates = estimates
+        .map(|one| format!("the estimate of slave {} for {}", plain(&one.slave), range_text(one.from, one.to)));
+    refused.chain(missing).chain(overlaps).chain(estimates).collect()
 }
 
 /// Returns the adjustments that a new one replaces, or `None` if the statement does not show their pool.
@@ -184,7 +238,7 @@ fn replaced_by(statement: &Statement, new: &NewAdjustment) -> Option<Vec<UsageAd
     is_visible.then_some(replaced)
 }
 
-/// Rewrites a pool, a slave or a page of them for a table, so that today's usage is the billed one.
+/// Rewrites a stack, a pool, a slave or a page of them for a table, so that today's usage is the billed one.
 pub(crate) fn with_billed(mut value: Value) -> Value {
     if let Some(Value::Array(items)) = value.get_mut("items") {
         *items = std::mem::take(items).into_iter().map(with_billed).collect();

@@ -47,6 +47,9 @@ pub(super) async fn run(context: &Context, mut request: NewCorrection) -> Result
     if request.undo && result.days.is_empty() {
         print::say("there was no correction to remove");
     }
+    if request.drop_estimate && result.days.is_empty() {
+        print::say("no estimate was left to drop");
+    }
     if let Some(pool) = &request.move_to {
         say_moved(&client, &result.days, pool).await;
     }

@@ -1,47 +1,58 @@
-//! The tables of usage that is missing, or may have been counted twice.
+//! The tables of a statement's entries, and the commands that settle them.
 
-use std::collections::BTreeSet;
-
-use quartermaster_client::types::{MissingData, PossibleOverlap, Statement};
+use quartermaster_client::types::{
+    AcceptedLoss, ClosingTask, MissingData, OpenEstimate, PossibleOverlap, Statement, range_text,
+};
 use quartermaster_types::quantity::human;
 
 use crate::print::{Kind, format_cell, grid, plain};
 
-/// Maximum number of commands below a statement.
-const MAX_COMMANDS: usize = 20;
-
 pub(super) fn table(entries: &[MissingData]) -> String {
     let row = |entry: &MissingData| {
         let holds_final = format_cell(entry.holds_final, Kind::Plain);
-        vec![plain(&entry.slave), pool(entry.pool.as_deref()), entry.days(), holds_final, plain(&entry.cause())]
+        let slave = slave(&entry.slave, entry.label.as_deref());
+        vec![slave, pool(entry.pool.as_deref()), entry.days(), holds_final, plain(&entry.cause())]
     };
     grid(&["SLAVE", "POOL", "MISSING DATA", "HOLDS FINAL", "CAUSE"], entries.iter().map(row).collect(), &[])
 }
 
 pub(super) fn overlaps(overlaps: &[PossibleOverlap]) -> String {
     let row = |overlap: &PossibleOverlap| {
-        vec![overlap.day.to_string(), plain(&overlap.slave), pool(overlap.pool.as_deref()), human(overlap.bytes)]
+        let slave = slave(&overlap.slave, overlap.label.as_deref());
+        vec![overlap.day.to_string(), slave, pool(overlap.pool.as_deref()), human(overlap.bytes)]
     };
     grid(&["DAY", "SLAVE", "POOL", "POSSIBLY COUNTED TWICE"], overlaps.iter().map(row).collect(), &[3])
 }
 
-/// Lists the commands that settle a statement's entries. They are no column, because a narrow terminal would cut it.
-pub(super) fn commands(statement: &Statement) -> String {
-    let refused = statement.excluded_adjustments.iter().map(|one| &one.settle_with);
-    let overlaps = statement.possible_overlaps.iter().map(|one| &one.settle_with);
-    let all = refused.chain(overlaps).chain(statement.missing_data.iter().map(|one| &one.settle_with)).flatten();
-    let mut seen = BTreeSet::new();
-    let commands: Vec<&String> = all.filter(|command| seen.insert(*command)).collect();
-    if commands.is_empty() {
-        return String::new();
-    }
+pub(super) fn estimates(estimates: &[OpenEstimate]) -> String {
+    let row = |one: &OpenEstimate| {
+        let slave = slave(&one.slave, one.label.as_deref());
+        vec![slave, pool(one.pool.as_deref()), range_text(one.from, one.to), human(one.bytes)]
+    };
+    grid(&["SLAVE", "POOL", "DAYS", "STILL ESTIMATED"], estimates.iter().map(row).collect(), &[3])
+}
 
-    let mut lines = vec!["Correct a figure with `usage adjust --slave`, or accept it as it is:".to_owned()];
-    lines.extend(commands.iter().take(MAX_COMMANDS).map(|command| format!("  {}", plain(command))));
-    if commands.len() > MAX_COMMANDS {
-        lines.push(format!("  and {} more, which -o json lists", commands.len() - MAX_COMMANDS));
+pub(super) fn accepted(losses: &[AcceptedLoss]) -> String {
+    let row = |one: &AcceptedLoss| {
+        let slave = slave(&one.slave, one.label.as_deref());
+        vec![slave, pool(one.pool.as_deref()), range_text(one.from, one.to), plain(&one.reason), plain(&one.cause)]
+    };
+    grid(&["SLAVE", "POOL", "ACCEPTED", "REASON", "CAUSE"], losses.iter().map(row).collect(), &[])
+}
+
+/// Lists the commands that make a statement final. They are no column, because a narrow terminal would cut it.
+pub(super) fn task(task: &ClosingTask) -> String {
+    let mut text = plain(&task.problem) + "\n";
+    for step in &task.steps {
+        text += &format!("  {}\n", plain(&step.text));
+        text.extend(step.command.as_deref().map(|command| format!("    {}\n", plain(command))));
     }
-    lines.join("\n") + "\n"
+    text
+}
+
+/// Shows the id beside a label, because commands use the id.
+fn slave(id: &str, label: Option<&str>) -> String {
+    plain(&label.map_or_else(|| id.to_owned(), |label| format!("{label} ({id})")))
 }
 
 fn pool(name: Option<&str>) -> String {

@@ -65,7 +65,10 @@ impl StatementCommand {
 
 /// Returns the sections of the output. Empty ones are not printed.
 fn tables(statement: &Statement) -> Vec<String> {
-    let mut sections = vec![format!("Statement for {} to {}\n", statement.from, statement.to)];
+    let mut title = format!("Statement for {} to {}: {}\n", statement.from, statement.to, statement.finality());
+    title.extend(statement.not_final_because.iter().map(|reason| format!("  {}\n", plain(reason))));
+
+    let mut sections = vec![title];
     if !statement.pools.is_empty() {
         sections.push(format!("Volume: {}\n{}", human(statement.used_bytes), pools(statement)));
     }
@@ -77,13 +80,16 @@ fn tables(statement: &Statement) -> Vec<String> {
     sections.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
     sections.push(missing_data::table(&statement.missing_data));
     sections.push(missing_data::overlaps(&statement.possible_overlaps));
-    sections.push(missing_data::commands(statement));
+    sections.push(missing_data::estimates(&statement.open_estimates));
+    sections.push(missing_data::accepted(&statement.accepted_losses));
 
     for seats in &statement.seat_types {
         let title = format!("Seat type {}: {}\n", plain(&seats.product), seats.summary());
         sections.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
         sections.push(holders("USER", Statement::OTHER_USERS, &seats.users));
     }
+
+    sections.extend(statement.tasks.iter().map(missing_data::task));
     sections
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_client::types::{MovedSlaves, SlaveChanges};
-use quartermaster_client::{Client, Request};
+use quartermaster_client::types::{MovedSlaves, Slave, SlaveChanges};
+use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration;
@@ -23,6 +23,7 @@ Examples:
   quartermaster slave edit web-1 --label frontend-1
   quartermaster slave move web-1 web-2 --to web
   quartermaster slave move 'shop-*' --to shop
+  quartermaster slave forget web-1 web-2
   quartermaster slave forget --silent-for 30d";
 
 #[derive(Debug, Subcommand)]
@@ -68,12 +69,13 @@ pub(super) enum SlaveCommand {
     },
     /// Remove retired slaves; their usage remains in the totals
     ///
-    /// Statements keep listing the days on which a removed slave was silent, but become final despite them.
+    /// Statements keep listing the days on which a removed slave was silent, but become final despite them. A slave whose
+    /// daily script has missed days stays until those are reported or accepted.
     #[command(visible_alias = "rm", aliases = ["delete", "remove"])]
     Forget {
-        /// Slave GUID or label
+        /// Slave GUIDs or labels
         #[arg(required_unless_present = "silent_for")]
-        guid: Option<String>,
+        guid: Vec<String>,
         /// Remove all slaves that have not reported for this long, such as 7d
         #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, conflicts_with = "guid")]
         silent_for: Option<Duration>,
@@ -159,16 +161,34 @@ impl SlaveCommand {
                 forget_silent(context, &client, span, yes).await
             }
             SlaveCommand::Forget { guid, .. } => {
-                forget(context, &client, &labels::slave(&client, guid.unwrap_or_default()).await?).await
+                forget(context, &client, &labels::slaves(&client, guid).await?, false).await
             }
         }
     }
 }
 
-async fn forget(context: &Context, client: &Client, guid: &str) -> Result<(), Failure> {
-    client.forget_slave(guid).await?;
-    context.out.say(&format!("forgot slave {guid}"));
-    Ok(())
+/// Forgets as many of these slaves as it can, and fails if it had to leave out any. With `skips_missed_days`, a slave that
+/// has missed days is only named.
+async fn forget(context: &Context, client: &Client, slaves: &[String], skips_missed_days: bool) -> Result<(), Failure> {
+    let mut last_failure: Option<Failure> = None;
+    for slave in slaves {
+        match client.forget_slave(slave).await {
+            Ok(()) => context.out.say(&format!("forgot slave {slave}")),
+            Err(ClientError::Refused { error, .. }) if skips_missed_days && error.code == Slave::HAS_MISSED_DAYS => {
+                context.out.say(&format!("skipped: {}; {}", error.message, error.hint.unwrap_or_default()));
+            }
+            Err(error) => {
+                let failure = Failure::from(error);
+                if !matches!(failure.exit, Exit::Refused | Exit::NotFound) {
+                    return Err(failure);
+                }
+                if let Some(earlier) = last_failure.replace(failure) {
+                    context.out.say(&format!("error: {}", earlier.message));
+                }
+            }
+        }
+    }
+    last_failure.map_or(Ok(()), Err)
 }
 
 /// Forgets all slaves that have not reported for `span`.
@@ -188,13 +208,6 @@ async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: 
     );
     context.client.confirm(&question, yes)?;
 
-    let mut refused = None;
-    for slave in &silent {
-        match forget(context, client, &slave.slave).await {
-            // A slave that reported today cannot be forgotten. Continue with the others.
-            Err(failure) if matches!(failure.exit, Exit::Refused | Exit::NotFound) => refused = Some(failure),
-            other => other?,
-        }
-    }
-    refused.map_or(Ok(()), Err)
+    let slaves: Vec<String> = silent.into_iter().map(|slave| slave.slave).collect();
+    forget(context, client, &slaves, true).await
 }

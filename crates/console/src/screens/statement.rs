@@ -13,7 +13,7 @@ use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use super::{missing_data, period, pools};
 use crate::api::Result;
 use crate::url::Url;
-use crate::view::{Block, Cell, Choice, Control, Input, Page, Section, Table, Tone, grouped, hours};
+use crate::view::{Block, Cell, Choice, Control, Input, Notice, Page, Section, Table, Tone, grouped, hours};
 use crate::visit::Visit;
 
 /// Maximum number of seat types to choose from.
@@ -70,13 +70,19 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         period_form::options_menu(visit, "Cost and payers", inputs),
     ];
     let notes = period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]);
+    let not_final = Notice::new(Tone::Info, "This statement is not final.");
+    let reasons = &statement.not_final_because;
+    let reasons = (!reasons.is_empty()).then(|| reasons.iter().fold(not_final, Notice::more));
     page = page
-        .lead(&format!("Who used how much from {from} to {to}"))
+        .lead(&format!("Who used how much from {from} to {to}: {}", statement.finality()))
         .links([period_form::csv_link(visit, "export/statement.csv")])
-        .section(Section::new("").block(totals(&statement)).blocks(notes.map(Block::Notice)))
+        .section(Section::new("").block(totals(&statement)).blocks(reasons.into_iter().chain(notes).map(Block::Notice)))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
         .section(missing_data::section(&statement.missing_data))
         .section(missing_data::overlaps(&statement.possible_overlaps))
+        .section(missing_data::estimates(&statement.open_estimates))
+        .section(missing_data::tasks(&statement.tasks))
+        .section(missing_data::accepted(&statement.accepted_losses))
         .section(adjustments(visit, "Adjustments", &statement.adjustments))
         .section(adjustments(visit, "Not included", &statement.excluded_adjustments));
 
@@ -216,7 +222,7 @@ pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment
             pool,
             slave.unwrap_or_else(|| Cell::text("")),
             Cell::figure(adjustment.change()),
-            Cell::text(&adjustment.reason).note(missing_data::remedy(adjustment.settle_with.as_deref())),
+            Cell::text(&adjustment.reason),
         ]
     });
     let count = entries.len();

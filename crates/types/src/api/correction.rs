@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Date, Timestamp, UsageAdjustment};
 
-/// A request to correct the usage of slaves. It needs `set_bytes`, `move_to` or both, or else `undo`.
+/// A request to correct the usage of slaves. It needs `set_bytes`, `move_to` or both, or else `undo` or `drop_estimate`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -20,7 +20,8 @@ pub struct NewCorrection {
     /// `set_bytes` requires it if a slave was in several.
     pub pool: Option<String>,
     /// The right figure for each whole day. A range must have the same reported figure on all of its days, or no usage
-    /// on any. For a day without usage, the figure is an estimate, which later reports replace.
+    /// on any. For a day without usage, or one that has ended with less, the figure is an estimate, which later reports
+    /// replace.
     pub set_bytes: Option<u64>,
     /// The index whose total `set_bytes` corrects too.
     pub index: Option<String>,
@@ -29,13 +30,26 @@ pub struct NewCorrection {
     /// True to remove the corrections.
     #[serde(default)]
     pub undo: bool,
+    /// True to remove what is left of estimates, and to keep all other corrections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drop_estimate: bool,
 }
 
 impl NewCorrection {
     /// Creates a request that selects usage, but does not say yet how to correct it.
     #[must_use]
     pub const fn new(slaves: Vec<String>, from: Date, to: Date) -> NewCorrection {
-        NewCorrection { slaves, from, to, pool: None, set_bytes: None, index: None, move_to: None, undo: false }
+        NewCorrection {
+            slaves,
+            from,
+            to,
+            pool: None,
+            set_bytes: None,
+            index: None,
+            move_to: None,
+            undo: false,
+            drop_estimate: false,
+        }
     }
 }
 

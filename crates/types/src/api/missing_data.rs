@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Date;
+use super::{Date, range_text};
 
 /// The beginning of the subject of every notice about a counter.
 pub const COUNTER_SUBJECT_PREFIX: &str = "counter ";
@@ -104,9 +104,12 @@ pub struct MissingData {
     /// True if a statement is not final until this entry is settled.
     #[serde(default)]
     pub holds_final: bool,
-    /// The command that settles the entry; absent for a forgotten slave.
+    /// The command that settles the entry without changing an amount; absent for a forgotten slave.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settle_with: Option<String>,
+    /// The slave's label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 impl MissingData {
@@ -139,7 +142,7 @@ impl MissingData {
     /// Formats the days, as in `2026-11-02 to 2026-11-04`.
     #[must_use]
     pub fn days(&self) -> String {
-        if self.from == self.to { self.from.to_string() } else { format!("{} to {}", self.from, self.to) }
+        range_text(self.from, self.to)
     }
 }
 
@@ -160,6 +163,9 @@ pub struct PossibleOverlap {
     /// The command that accepts the figure as it is. A statement is not final until the overlap is settled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settle_with: Option<String>,
+    /// The slave's label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 /// The response to `POST /api/v1/notices`.

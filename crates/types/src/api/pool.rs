@@ -155,6 +155,11 @@ pub struct Slave {
     pub adjusted_bytes: Option<u64>,
 }
 
+impl Slave {
+    /// The code of the error for removing a slave whose daily script has missed days that are not settled.
+    pub const HAS_MISSED_DAYS: &str = "slave_has_missed_days";
+}
+
 /// An active message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]

@@ -7,7 +7,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, MissingData, PeriodCoverage, PossibleOverlap, UsageAdjustment};
+use super::{
+    AcceptedLoss, ClosingTask, Date, MissingData, OpenEstimate, PeriodCoverage, PossibleOverlap, UsageAdjustment,
+};
 
 /// The share that stands for the whole, in parts per million.
 pub const WHOLE_PPM: u64 = 1_000_000;
@@ -111,6 +113,18 @@ pub struct Statement {
     /// The bytes that an agent may have counted twice after it lost its state, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub possible_overlaps: Vec<PossibleOverlap>,
+    /// The estimates that outlast the reports of their slaves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub open_estimates: Vec<OpenEstimate>,
+    /// The entries that were accepted for a single slave.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_losses: Vec<AcceptedLoss>,
+    /// Every reason why the volume or the seat time is not final; absent if both are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_final_because: Vec<String>,
+    /// How the caller can settle the first of the entries that hold `final`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<ClosingTask>,
 }
 
 /// The volume of a pool in a period.
@@ -222,6 +236,13 @@ pub struct StatementHolder {
 }
 
 impl Statement {
+    /// Returns "final" if all of its figures are, and otherwise "not final".
+    #[must_use]
+    pub fn finality(&self) -> &'static str {
+        let is_final = self.volume_coverage.iter().chain(&self.seat_coverage).all(|coverage| coverage.is_final);
+        if is_final { "final" } else { "not final" }
+    }
+
     /// The label of a pool without a name.
     pub const NO_POOL: &str = "(no pool)";
     /// The label of a group without a name.

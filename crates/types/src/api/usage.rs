@@ -296,18 +296,34 @@ pub struct NewAdjustment {
     /// If false, it only removes the adjustment. If absent, it does both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settle: Option<bool>,
-    /// The last day of a range that begins with `day`. This requires `settle` to be true.
+    /// The last day of a range that begins with `day`. This requires `settle` or `reopen` to be true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Date>,
     /// If true, the request is refused instead of replacing an adjustment of another amount.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_earlier: bool,
+    /// Limits `settle` to the entries of this slave, which then stay listed as accepted. It takes the place of `pool`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slave: Option<String>,
+    /// If true, the request takes back what was accepted for `slave` on these days, instead of settling them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reopen: bool,
 }
 
 impl NewAdjustment {
     /// Creates a request that names no index.
     #[must_use]
     pub const fn new(day: Date, pool: Option<String>, bytes: i64) -> NewAdjustment {
-        NewAdjustment { day, pool, index: None, bytes, settle: None, to: None, keep_earlier: false }
+        NewAdjustment {
+            day,
+            pool,
+            index: None,
+            bytes,
+            settle: None,
+            to: None,
+            keep_earlier: false,
+            slave: None,
+            reopen: false,
+        }
     }
 }

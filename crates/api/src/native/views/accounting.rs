@@ -42,9 +42,14 @@ pub(in crate::native) fn correction(state: &State, effect: &Effect<'_>) -> Usage
     UsageAdjustment {
         slave: Some(slave.to_string()),
         moved: *is_move,
-        label: Some(label(state, slave)).filter(|label| *label != slave.as_str()).map(str::to_owned),
+        label: own_label(state, slave),
         ..change(target, name_of(state, target.pool), *bytes, &author.reason)
     }
+}
+
+/// Returns a slave's label, unless that is its GUID.
+pub(in crate::native) fn own_label(state: &State, id: &str) -> Option<String> {
+    Some(label(state, id)).filter(|label| *label != id).map(str::to_owned)
 }
 
 pub(in crate::native) fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
@@ -68,26 +73,35 @@ pub(in crate::native) fn refused_usage<'a>(
         } else {
             format!("late usage of slave {} was refused: {}", refused.slave, usage::reason(&refused.reason))
         };
-        let sum = sums.entry((refused.day, refused.pool, reason)).or_default();
+        let sum = sums.entry((refused.day, refused.pool, reason, &refused.slave)).or_default();
         *sum = sum.saturating_add(refused.bytes);
     }
 
-    let rows = sums.into_iter().map(|((day, pool, reason), bytes)| {
+    let rows = sums.into_iter().map(|((day, pool, reason, slave), bytes)| {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         UsageAdjustment {
             late: true,
-            settle_with: Some(settle_command(state, pool, Days::only(day))),
+            settle_with: Some(settle_command(state, slave, pool, Days::only(day))),
             ..change(&Target { day, pool, index: None }, name_of(state, pool), bytes, &reason)
         }
     });
     rows.collect()
 }
 
-/// Returns the command that settles a pool's days. Until the upgrade is finalized, it can take only the first of them.
-pub(in crate::native) fn settle_command(state: &State, pool: Option<PoolUid>, Days { from, to }: Days) -> String {
-    let is_range = from < to && state.rules.has_settlements();
-    let days = if is_range { format!("--from {from} --to {to}") } else { format!("--day {from}") };
-    format!("quartermaster usage adjust {days} {} --add 0B --reason TEXT", pool_option(name_of(state, pool).as_deref()))
+/// Returns the command that accepts some days of a slave. Until the upgrade is finalized, it settles the whole pool.
+pub(in crate::native) fn settle_command(state: &State, slave: &str, pool: Option<PoolUid>, days: Days) -> String {
+    let whose = if state.rules.accepts_losses_of_slaves() {
+        option("--slave", slave)
+    } else {
+        pool_option(name_of(state, pool).as_deref())
+    };
+    adjust_command(days, &whose, "--add 0B")
+}
+
+/// Returns a `usage adjust` command. `whose` and `change` are its options.
+pub(in crate::native) fn adjust_command(Days { from, to }: Days, whose: &str, change: &str) -> String {
+    let days = if from < to { format!("--from {from} --to {to}") } else { format!("--day {from}") };
+    format!("quartermaster usage adjust {days} {whose} {change} --reason TEXT")
 }
 
 /// Returns the option of `usage adjust` that selects a pool, or the slaves without one.

@@ -6,8 +6,8 @@
 use quartermaster_types::api::MissingReason;
 
 use super::missing_data::{Shortfall, unsettled};
+use crate::domain::accounting::MAX_DAYS;
 use crate::domain::accounting::settlement::{Days, days_of, gaps};
-use crate::domain::accounting::{MAX_DAYS, adjustment};
 use crate::domain::slave::{Epoch, Range, Slave};
 use crate::domain::state::State;
 use crate::domain::time::MAX_LATE_DAYS;
@@ -22,20 +22,24 @@ const MAX_OUTAGE_DAYS: u64 = 31;
 
 /// Returns a shortfall for each run of missed days in a period that are not settled, in the order of the slaves.
 pub(super) fn in_period(state: &State, period: Days) -> Vec<Shortfall<'_>> {
+    state.slaves.values().flat_map(|slave| of_slave_in(state, slave, period)).collect()
+}
+
+/// Returns the runs of a slave's missed days that are not settled, however old they are.
+#[must_use]
+pub fn of_slave<'a>(state: &State, slave: &'a Slave) -> Vec<Shortfall<'a>> {
+    of_slave_in(state, slave, Days::kept(state))
+}
+
+fn of_slave_in<'a>(state: &State, slave: &'a Slave, period: Days) -> Vec<Shortfall<'a>> {
     // Under older rules, these days could not be settled.
     if !state.rules.has_settlements() {
         return Vec::new();
     }
 
-    let kept = Days { from: period.from.max(adjustment::first_day(state)), to: period.to };
-    let mut shortfalls = Vec::new();
-    for slave in state.slaves.values() {
-        let gaps = slave.epochs.iter().filter(|epoch| is_numbered_by_day(state, slave, epoch)).flat_map(outages);
-        for days in gaps.filter_map(|gap| days_of(gap).overlap(kept)) {
-            shortfalls.extend(unsettled(state, &slave.id, MissingReason::Missed, days));
-        }
-    }
-    shortfalls
+    let gaps = slave.epochs.iter().filter(|epoch| is_numbered_by_day(state, slave, epoch)).flat_map(outages);
+    let listed = gaps.filter_map(|gap| days_of(gap).overlap(period)?.overlap(Days::kept(state)));
+    listed.flat_map(|days| unsettled(state, &slave.id, MissingReason::Missed, days)).collect()
 }
 
 fn is_numbered_by_day(state: &State, slave: &Slave, epoch: &Epoch) -> bool {

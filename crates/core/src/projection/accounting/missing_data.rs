@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use quartermaster_types::api::MissingReason;
 
 use super::missed_days;
+use crate::domain::accounting::acceptance::{self, Cause};
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
 use crate::domain::accounting::settlement::{self, Days};
 use crate::domain::accounting::silence;
@@ -78,7 +79,7 @@ impl Shortfall<'_> {
 pub fn in_period(state: &State, period: Days) -> impl Iterator<Item = Shortfall<'_>> {
     let period = Days { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
-    let mut reported: Vec<_> = notices.flat_map(|stored| notice_shortfalls(stored, period)).collect();
+    let mut reported: Vec<_> = notices.flat_map(|stored| notice_shortfalls(state, stored, period)).collect();
     reported.extend(missed_days::in_period(state, period));
     reported.sort_by_key(|shortfall| (!shortfall.is_loss(), shortfall.slave));
 
@@ -188,14 +189,17 @@ pub fn possible_loss_notes(shortfalls: &[Shortfall<'_>]) -> Vec<String> {
     causes.into_iter().filter_map(note).collect()
 }
 
-/// Returns the days of a notice in a period that are not settled.
-pub(super) fn unsettled_days(stored: &StoredNotice, period: Days) -> Vec<Day> {
-    let days = stored.notice.from.max(period.from).0..=stored.notice.to.min(period.to).0;
-    days.map(Day).filter(|day| !stored.settled.contains(day)).collect()
+/// Returns the days of a notice in a period that are neither settled nor accepted.
+pub(super) fn unsettled_days(state: &State, stored: &StoredNotice, period: Days) -> Vec<Day> {
+    let Notice { key, from, to, .. } = &stored.notice;
+    let is_this_notice = |cause: &Cause| matches!(cause, Cause::Notice(other) if other == key);
+    let is_open =
+        |day: &Day| !stored.settled.contains(day) && !acceptance::covers(state, &key.slave, *day, is_this_notice);
+    Days { from: period.from.max(*from), to: period.to.min(*to) }.iter().filter(is_open).collect()
 }
 
 /// Returns a shortfall for each run of consecutive days of a notice that are not settled.
-fn notice_shortfalls(stored: &StoredNotice, period: Days) -> Vec<Shortfall<'_>> {
+fn notice_shortfalls<'a>(state: &State, stored: &'a StoredNotice, period: Days) -> Vec<Shortfall<'a>> {
     let notice = &stored.notice;
     let reason = if notice.kind == NoticeKind::Gap { MissingReason::Gap } else { MissingReason::Unreadable };
     let shortfall = |days: &[Day]| Shortfall {
@@ -204,7 +208,7 @@ fn notice_shortfalls(stored: &StoredNotice, period: Days) -> Vec<Shortfall<'_>> 
         days: Days { from: days[0], to: days[days.len() - 1] },
         notice: Some(notice),
     };
-    unsettled_days(stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
+    unsettled_days(state, stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
 }
 
 /// Returns the shortfalls of a slave's silent days in a period, unless it was retired long before.

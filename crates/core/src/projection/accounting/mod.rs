@@ -9,7 +9,7 @@
 pub mod day_state;
 pub mod demand;
 pub mod entries;
-mod missed_days;
+pub mod missed_days;
 pub mod missing_data;
 pub mod statement;
 mod unreported;

@@ -4,13 +4,16 @@
 //! adjustment for the same day, pool and index, and 0 bytes removes it. The checks here catch likely mistakes before
 //! the command is submitted.
 
+use quartermaster_core::domain::accounting::acceptance::{self, AcceptLosses, ReopenLosses};
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::accounting::settlement::{Days, SettleUsage};
-use quartermaster_core::domain::accounting::{correction, figure};
+use quartermaster_core::domain::accounting::{correction, figure, notice, silence};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
+use quartermaster_core::projection::accounting::entries;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_presentation::health::option;
 use quartermaster_presentation::refusal_messages::truncate;
@@ -18,7 +21,7 @@ use quartermaster_types::quantity::volume;
 
 use super::period;
 use crate::error::BadRequest;
-use crate::native::handlers::{Call, Result, bad_body, done};
+use crate::native::handlers::{Call, Result, bad_body, done, missing};
 use crate::native::schema::{NewAdjustment, UsageAdjustment};
 use crate::native::views::accounting::{name_of, pool_option, usage_adjustment};
 use crate::submit::origin;
@@ -36,6 +39,10 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
         reason: required_reason(call)?,
     };
     check_fields(state, &request, days)?;
+    if let Some(slave) = &request.slave {
+        let command = of_slave(state, slave, days, adjust.reason, request.reopen)?;
+        return call.submit(command, &body).await.map(|_| done());
+    }
     if request.settle == Some(true) {
         let command = Command::SettleUsage(SettleUsage { days, pool: adjust.pool });
         return call.submit(command, &body).await.map(|_| done());
@@ -62,9 +69,16 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
 
 fn check_fields(state: &State, request: &NewAdjustment, days: Days) -> Result<()> {
     let (first, today) = (adjustment::first_day(state), state.calendar.today);
-    let problem = if request.settle.is_some() && request.bytes != 0 {
-        "`settle` requires 0 bytes".to_owned()
-    } else if days.from != days.to && request.settle != Some(true) {
+    let settles = request.settle == Some(true);
+    let problem = if (request.settle.is_some() || request.reopen) && request.bytes != 0 {
+        "`settle` and `reopen` require 0 bytes".to_owned()
+    } else if request.reopen && (request.slave.is_none() || request.settle.is_some()) {
+        "`reopen` requires `slave`, and cannot be combined with `settle`".to_owned()
+    } else if request.slave.is_some() && !settles && !request.reopen {
+        "`slave` requires `settle` or `reopen`; a slave's amount is changed by setting its figure".to_owned()
+    } else if request.slave.is_some() && (request.pool.is_some() || request.index.is_some()) {
+        "a slave's entries are accepted or reopened without a pool or an index".to_owned()
+    } else if days.from != days.to && !settles && !request.reopen {
         "a range of days can only be settled; an amount is for a single day".to_owned()
     } else if days.from > days.to {
         "the first day must not be after the last one".to_owned()
@@ -74,6 +88,31 @@ fn check_fields(state: &State, request: &NewAdjustment, days: Days) -> Result<()
         return Ok(());
     };
     Err(bad_body(problem))
+}
+
+/// Returns the command that accepts the entries of one slave, or takes that back.
+fn of_slave(state: &State, name: &str, days: Days, reason: Name, reopens: bool) -> Result<Command> {
+    let slave = known_as(state, name.trim());
+    let losses = entries::losses(state, &slave, days);
+
+    // An entry can also be about a slave that was forgotten, a host, or a pattern.
+    let is_known = state.slaves.contains_key(&slave)
+        || !losses.is_empty()
+        || acceptance::of_slave(state, &slave).next().is_some()
+        || notice::all(state).any(|stored| stored.notice.key.slave == slave)
+        || silence::closed(state).any(|(other, _)| *other == slave);
+    if !is_known && slave.ends_with('*') {
+        return Err(bad_body("entries are accepted or reopened for one slave at a time, and not for a pattern"));
+    }
+    if !is_known {
+        return Err(missing("slave", name));
+    }
+
+    Ok(if reopens {
+        Command::ReopenLosses(ReopenLosses { slave, days })
+    } else {
+        Command::AcceptLosses(Box::new(AcceptLosses { slave, days, losses, reason }))
+    })
 }
 
 /// Returns the request's reason, which statements will show.
@@ -111,9 +150,15 @@ fn check_others(of_pool: &[UsageAdjustment], request: &NewAdjustment) -> Result<
         return Ok(());
     }
 
-    let description =
-        other.index.as_ref().map_or("without an index".to_owned(), |index| format!("for index {:?}", truncate(index)));
-    Err(bad_body(format!("the pool has an adjustment {description} on {day}; change or undo that one")))
+    let (description, index) = match &other.index {
+        Some(index) => (format!("for index {:?}", truncate(index)), format!(" {}", option("--index", index))),
+        None => ("without an index".to_owned(), String::new()),
+    };
+    Err(bad_body(format!(
+        "the pool has an adjustment {description} on {day}, and a day's adjustments must either all name an index, or be a \
+         single one; to remove it, run: quartermaster usage adjust --day {day} {}{index} --undo --reason TEXT",
+        pool_option(request.pool.as_deref()),
+    )))
 }
 
 /// Rejects a request that subtracts more than its index has on that day, which usually means that the name is

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
+use quartermaster_core::projection::accounting::missed_days;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
 use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, with_name};
 
 use super::sheet::{Cell, text};
 use crate::native::schema::{MissingData, MissingReason, NoticeSubject, Topic};
-use crate::native::views::accounting::{name_of, settle_command};
+use crate::native::views::accounting::{name_of, own_label, settle_command};
 
 /// Maximum number of entries in a response.
 const MAX_LISTED: usize = 10_000;
@@ -29,7 +31,7 @@ pub(super) fn list(state: &State, shortfalls: &[Shortfall<'_>], notes: &mut Vec<
     shortfalls.iter().take(MAX_LISTED).map(|shortfall| entry(state, shortfall)).collect()
 }
 
-fn entry(state: &State, shortfall: &Shortfall<'_>) -> MissingData {
+pub(super) fn entry(state: &State, shortfall: &Shortfall<'_>) -> MissingData {
     MissingData {
         slave: shortfall.slave.to_owned(),
         pool: name_of(state, shortfall.pool(state)),
@@ -40,6 +42,7 @@ fn entry(state: &State, shortfall: &Shortfall<'_>) -> MissingData {
         detail: shortfall.notice.map(|notice| notice.detail.to_string()),
         holds_final: shortfall.holds_final(state),
         settle_with: settle_with(state, shortfall),
+        label: own_label(state, shortfall.slave),
     }
 }
 
@@ -49,11 +52,18 @@ fn settle_with(state: &State, shortfall: &Shortfall<'_>) -> Option<String> {
     Some(match shortfall.reason {
         MissingReason::Forgotten => return None,
         // Settling the days of a retired host would have to be repeated for each bill.
-        MissingReason::Silent if state.slaves.get(slave).is_some_and(|slave| is_silent(state, slave)) => {
+        MissingReason::Silent
+            if state.slaves.get(slave).is_some_and(|slave| is_silent(state, slave) && can_forget(state, slave)) =>
+        {
             with_name("quartermaster slave forget", slave, "")
         }
-        _ => settle_command(state, shortfall.pool(state), shortfall.days),
+        _ => settle_command(state, slave, shortfall.pool(state), shortfall.days),
     })
+}
+
+/// Returns false for a slave that must first have its missed days settled.
+pub(super) fn can_forget(state: &State, slave: &Slave) -> bool {
+    missed_days::of_slave(state, slave).is_empty()
 }
 
 /// Returns the CSV cell that lists these entries, as in `web-1 (gap), web-2 (silent)`.
@@ -102,15 +112,22 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
     };
     let text = format!("slave {} {verb} data for {}: {}", entry.slave, entry.days(), one_line(&cause));
 
-    let subject = NoticeSubject::of(entry.path.as_deref().unwrap_or_default());
-    let step = match entry.reason {
+    let advice = match entry.reason {
         MissingReason::Silent if state.slaves.get(shortfall.slave).is_some_and(|slave| is_silent(state, slave)) => {
             let command = with_name("slave forget", &entry.slave, "");
-            return (text, Advice::new("start its agent, or forget the slave if it is retired", &command));
+            Advice::new("start its agent, or forget the slave if it is retired", &command)
         }
-        MissingReason::Silent => {
-            return (text, Advice::new("start its agent, or forget the agent if its host is gone", "agent list"));
-        }
+        MissingReason::Silent => Advice::new(repair(&entry), "agent list"),
+        _ => Advice::new(repair(&entry), &recent_statement(state)),
+    };
+    (text, advice)
+}
+
+/// Says how to end an entry without losing usage.
+pub(super) fn repair(entry: &MissingData) -> &'static str {
+    let subject = NoticeSubject::of(entry.path.as_deref().unwrap_or_default());
+    match entry.reason {
+        MissingReason::Silent => "start its agent, or forget the agent if its host is gone",
         MissingReason::Unreadable if subject == NoticeSubject::DeniedSlave => {
             "widen the user's pattern with `user edit --slave`, or give the agent another user; its usage is then billed"
         }
@@ -120,19 +137,18 @@ fn words(state: &State, shortfall: &Shortfall<'_>) -> (String, Advice) {
         MissingReason::Unreadable if subject == NoticeSubject::Counter => {
             "repair the counter or its settings; unless it continues from its old values, this becomes a gap"
         }
-        MissingReason::Unreadable if !shortfall.is_loss() => {
+        MissingReason::Unreadable if !entry.is_loss() => {
             "if the host has logs, correct its agent's paths; settle any days that stay listed with `usage adjust`"
         }
         MissingReason::Unreadable => "let the agent read it; its usage is then billed",
         MissingReason::Missed => {
             "report each of these days with `usage report --late`, or settle it with `usage adjust`"
         }
-        MissingReason::Gap if !shortfall.is_loss() => {
+        MissingReason::Gap if !entry.is_loss() => {
             "if logs were shipped in that time, add an estimate with `usage adjust`"
         }
         MissingReason::Gap | MissingReason::Forgotten | MissingReason::Other => {
             "set the right figure with `usage adjust`, or accept the loss with the command in the statement"
         }
-    };
-    (text, Advice::new(step, &recent_statement(state)))
+    }
 }

@@ -25,10 +25,11 @@ use quartermaster_types::quantity;
 
 use super::account::list_after;
 use super::list::{self, Rows};
-use super::{Call, Result, bad_body, done, gate, missing, slave};
+use super::{Call, Result, bad_body, done, gate, missing};
 use crate::condition::etag;
 use crate::native::schema;
 use crate::native::schema::{PoolFilter, QuotaState, QuotaWord};
+use crate::native::views::accounting::own_label;
 use crate::response::Response;
 
 /// Maximum number of slaves in the `slaves_used_bytes` of one response.
@@ -159,7 +160,7 @@ pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: Status
     converted.slaves_next = Some(next.as_deref().map(list::cursor));
 
     let named = view.pool.members.named.iter();
-    converted.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
+    converted.slave_labels = named.filter_map(|id| Some((id.to_string(), own_label(state, id)?))).collect();
     Ok(Response::json(status, &converted).with_etag(converted.etag.as_ref()))
 }
 

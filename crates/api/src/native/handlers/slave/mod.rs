@@ -8,6 +8,8 @@
 
 pub(in crate::native) mod notice;
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::command::Command;
@@ -15,9 +17,11 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::EditSlave;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::accounting::missed_days;
 use quartermaster_core::projection::slave::search::{SlaveFilter, SlaveOrder};
 use quartermaster_core::projection::slave::{self, SlaveStatus, SlaveView};
 use quartermaster_core::projection::status::messages::{self, Category, MessageView};
+use serde_json::json;
 
 use super::list::{self, Rows};
 use super::pool::owned;
@@ -25,7 +29,8 @@ use super::{Call, Result, done, missing};
 use crate::auth::AuthError;
 use crate::condition::quoted;
 use crate::error::BadRequest;
-use crate::native::schema;
+use crate::native::errors;
+use crate::native::schema::{self, Date, days_text};
 use crate::native::views::PLAIN;
 use crate::response::Response;
 
@@ -56,7 +61,25 @@ pub(in crate::native) async fn edit(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn forget(call: &mut Call) -> Result {
     call.no_body().await?;
+    if let Some(refusal) = refuse_missed_days(&call.view().state, call.path_param(0)) {
+        return Ok(refusal);
+    }
     call.submit(Command::ForgetSlave { slave: call.path_param(0).into() }, b"").await.map(|_| done())
+}
+
+/// Refuses to forget a slave with missed days. They are derived from its sequence numbers, so they would leave the
+/// statement, and could no longer be reported.
+fn refuse_missed_days(state: &State, id: &str) -> Option<Response> {
+    let slave = state.slaves.get(&known_as(state, id))?;
+    let missed = missed_days::of_slave(state, slave);
+    let days: BTreeSet<Date> = missed.iter().flat_map(|one| one.days.iter()).map(Date::from).collect();
+    let (from, to) = (*days.first()?, *days.last()?);
+
+    let message =
+        format!("slave {} has missed days that are not settled: {}", slave.id, days_text(&Vec::from_iter(days)));
+    let numbers = json!({"slave": slave.id.as_str(), "from": from, "to": to});
+    let hint = format!("report or accept them first; see quartermaster statement --from {from} --to {to}");
+    Some(errors::conflict(quartermaster_types::api::Slave::HAS_MISSED_DAYS, message, numbers, &hint))
 }
 
 pub(in crate::native) fn get_message(call: &Call) -> Result {
@@ -73,11 +96,6 @@ fn one(state: &State, id: &str) -> Result {
 fn respond(state: &State, view: SlaveView<'_>) -> Response {
     let etag = view.slave.version(state).map(quoted);
     Response::ok(&slave(state, view)).with_etag(etag.as_ref())
-}
-
-/// Returns a slave's label, unless that is its GUID.
-pub(super) fn own_label(state: &State, id: &str) -> Option<String> {
-    Some(slave::label(state, id)).filter(|label| *label != id).map(str::to_owned)
 }
 
 pub(in crate::native) fn list(call: &Call) -> Result {

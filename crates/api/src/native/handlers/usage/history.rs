@@ -31,10 +31,11 @@ use quartermaster_replica::needs_upgrade;
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::accounting::period;
 use crate::native::handlers::pool::owned;
-use crate::native::handlers::{Call, Result, date, missing, slave};
+use crate::native::handlers::{Call, Result, date, missing};
 use crate::native::schema;
 use crate::native::schema::{DayState, UsageAdjustment};
 use crate::native::views::accounting as views;
+use crate::native::views::accounting::own_label;
 use crate::response::Response;
 
 /// Maximum number of days in a response.
@@ -285,7 +286,7 @@ fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
 }
 
 fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
-    if breakdown.by == By::Slave { slave::own_label(breakdown.state, name) } else { None }
+    if breakdown.by == By::Slave { own_label(breakdown.state, name) } else { None }
 }
 
 /// Parses the `by` parameter. An owner of pools may only choose a grouping that can be limited to those pools.

@@ -7,7 +7,7 @@ mod figure;
 mod result;
 mod selection;
 
-use quartermaster_core::domain::accounting::correction::{self, CorrectUsage};
+use quartermaster_core::domain::accounting::correction::{self, CorrectUsage, DropEstimates};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::usage::Dimension;
@@ -34,20 +34,28 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
 
     let Selection { usage, mut notes } = Selection::of(call.view(), &request)?;
     command.usage.clone_from(&usage);
-    check_totals(call, &command)?;
+    if !request.drop_estimate {
+        check_totals(call, &command)?;
+    }
 
     let has_index = |day| call.view().usage.on(day, Dimension::Index).keys().any(|index| !index.is_empty());
     if command.set.is_some() && command.index.is_none() && usage.iter().any(|(one, _)| has_index(one.day)) {
         notes.push("Statements by index leave this out. If you bill by index, repeat it with --index.".to_owned());
     }
 
-    let reply = call.submit(Command::CorrectUsage(Box::new(command)), &body).await?;
+    let command = if request.drop_estimate {
+        Command::DropEstimates(Box::new(DropEstimates { usage: command.usage, reason: command.reason }))
+    } else {
+        Command::CorrectUsage(Box::new(command))
+    };
+    let reply = call.submit(command, &body).await?;
     Ok(Response::ok(&result::describe(&reply.view.state, &request, &usage, notes)))
 }
 
 fn check_fields(request: &NewCorrection) -> Result<()> {
-    let problem = if request.undo == (request.set_bytes.is_some() || request.move_to.is_some()) {
-        "a correction needs `set_bytes`, `move_to` or both, or else `undo`"
+    let changes = [request.set_bytes.is_some() || request.move_to.is_some(), request.undo, request.drop_estimate];
+    let problem = if changes.into_iter().filter(|is_requested| *is_requested).count() != 1 {
+        "a correction needs `set_bytes`, `move_to` or both, or else `undo` or `drop_estimate`"
     } else if request.slaves.is_empty() {
         "a correction needs at least one slave"
     } else if request.set_bytes.is_some() && (request.slaves.len() > 1 || request.slaves[0].trim().ends_with('*')) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use quartermaster_core::domain::accounting::correction::{self, Correction, MAX_CORRECTIONS_PER_COMMAND, SlaveDay};
-use quartermaster_core::domain::accounting::{adjustment, silence};
+use quartermaster_core::domain::accounting::{adjustment, late_usage, silence};
 use quartermaster_core::domain::name::{SlaveId, check_name};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::spelling::known_as;
@@ -96,14 +96,15 @@ impl Selection {
             return Err(bad_body(format!("the day must not be after today, {}", state.calendar.today)));
         }
 
-        if request.undo {
+        if request.undo || request.drop_estimate {
             // A pool that was billed for a move has as much reason to undo it as the one that had the usage.
             let is_in_pool = |one: &Correction| {
                 filter.has_pool(one.usage.pool)
                     || one.moved.as_ref().is_some_and(|moved| filter.has_pool(Some(moved.to)))
             };
             let selected = correction::between(state, from, to)
-                .filter(|one| filter.has_slave(&one.usage.slave) && is_in_pool(one));
+                .filter(|one| filter.has_slave(&one.usage.slave) && is_in_pool(one))
+                .filter(|one| request.undo || one.estimated_bytes() > 0);
             let selected: Vec<&Correction> = selected.collect();
             check_count(selected.len())?;
             return Ok(Selection { usage: with_latest_figures(view, &selected), notes: Vec::new() });
@@ -208,15 +209,17 @@ fn reported_on(
 fn empty_day(day: Day, figures: &SlaveFigures<'_>, filter: &Filter<'_>) -> Result<Option<SlaveDay>> {
     let state = filter.state;
     let Some(slave) = filter.named.first() else { return Ok(None) };
-    let closed = silence::closed_on(state, slave, day);
-    if closed.is_none() && !state.slaves.contains_key(slave) {
+    // A slave that has been forgotten is still known by its silence, or by a report that was refused.
+    let refused = late_usage::all_refused(state, day, day).find(|one| one.slave == *slave).map(|one| one.pool);
+    let last_pool = silence::closed_on(state, slave, day).map(|closed| closed.pool).or(refused);
+    if last_pool.is_none() && !state.slaves.contains_key(slave) {
         return Ok(None);
     }
 
     let pool = match filter.pool {
         Some(name) => Some(state.pools.by_name.get(name).ok_or_else(|| missing("pool", name))?.uid),
         None if day == state.calendar.today => expected_pool(state, slave, day),
-        None => figures.only_pool(slave).or(closed.map(|closed| closed.pool)).ok_or_else(|| {
+        None => figures.only_pool(slave).or(last_pool).ok_or_else(|| {
             bad_body(format!("slave {slave} had no usage on {day}, and its pool is not known; name it with --pool"))
         })?,
     };

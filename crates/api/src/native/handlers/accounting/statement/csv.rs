@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartermaster_types::quantity::human;
+
 use super::super::missing_data;
 use super::super::sheet::{Cell, Sheet, coverage, maybe, percent, text, value};
-use crate::native::schema::{Cents, MissingData, Statement, hours_text};
+use crate::native::schema::{Cents, Date, MissingData, Statement, hours_text, range_text};
 use crate::response::Response;
 
 const COLUMNS: &[&str] = &[
@@ -154,6 +156,25 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
         ];
         sheet.row(&[&coverage[..], &details].concat());
     }
+
+    for one in &statement.open_estimates {
+        let reason = format!("{}: estimates still add {}", range_text(one.from, one.to), human(one.bytes));
+        sheet.row(
+            &[&coverage[..], &remark("open_estimate", &one.slave, one.pool.as_deref(), one.from, &reason)].concat(),
+        );
+    }
+    for one in &statement.accepted_losses {
+        let reason = format!("{}: {} ({})", range_text(one.from, one.to), one.reason, one.cause);
+        sheet.row(
+            &[&coverage[..], &remark("accepted_loss", &one.slave, one.pool.as_deref(), one.from, &reason)].concat(),
+        );
+    }
+}
+
+/// Returns the cells of a row about some days of a slave that has no amount.
+fn remark(kind: &str, slave: &str, pool: Option<&str>, first_day: Date, reason: &str) -> [Cell; 5] {
+    let pool = text("name", pool.unwrap_or(Statement::NO_POOL));
+    [text("kind", kind), pool, value("day", first_day), text("reason", reason), text("slave", slave)]
 }
 
 fn seat_rows(sheet: &mut Sheet, statement: &Statement) {

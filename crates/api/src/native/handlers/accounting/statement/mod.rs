@@ -7,7 +7,10 @@
 //! An *overlap* is usage that an agent may have counted twice after losing its state.
 
 mod csv;
+mod finality;
+mod lists;
 mod seats;
+mod tasks;
 mod volume;
 
 use std::collections::BTreeSet;
@@ -93,6 +96,10 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         excluded_adjustments: Vec::new(),
         missing_data: Vec::new(),
         possible_overlaps: Vec::new(),
+        open_estimates: Vec::new(),
+        accepted_losses: Vec::new(),
+        not_final_because: Vec::new(),
+        tasks: Vec::new(),
     };
 
     let mut gaps = CoverageNotes::new(&call.view().state, query.period);
@@ -104,6 +111,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }
 
     statement.notes.splice(..0, gaps.notes);
+    let of_days = finality::of_days(&statement);
+    statement.not_final_because.splice(..0, of_days);
     Ok(if is_csv { csv::response(&statement) } else { Response::ok(&statement) })
 }
 

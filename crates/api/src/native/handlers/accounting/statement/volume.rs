@@ -10,22 +10,17 @@ use quartermaster_core::domain::accounting::{adjustment, correction, late_usage}
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::accounting::entries::{self, Entry, EntryKind};
-use quartermaster_core::projection::accounting::missing_data::slaves_text;
+use quartermaster_core::projection::accounting::entries;
 use quartermaster_core::projection::accounting::statement;
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_core::projection::usage::breakdown::{Breakdown, By};
-use quartermaster_types::quantity::human;
 
-use super::super::missing_data;
 use super::super::period::provisional_note;
-use super::{Call, CoverageNotes, Query, Result, shares};
+use super::{Call, CoverageNotes, Query, Result, finality, lists, shares, tasks};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
-use crate::native::schema::{PossibleOverlap, Statement, StatementIndex, StatementPool};
-use crate::native::views::accounting::{
-    self as views, counted_usage, name_of, refused_usage, settle_command, usage_adjustment,
-};
+use crate::native::schema::{Statement, StatementIndex, StatementPool};
+use crate::native::views::accounting::{self as views, counted_usage, refused_usage, usage_adjustment};
 
 /// Selects the pools whose details a statement lists.
 struct PoolFilter<'a> {
@@ -69,7 +64,8 @@ pub(super) fn add(
     list_adjustments(statement, period, &filter);
     let entries: Vec<_> = entries::in_period(state, period).filter(|entry| filter.is_in_stack(entry.pool)).collect();
     let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| filter.may_see(entry.pool));
-    list_entries(statement, state, &own);
+    lists::add_entries(statement, state, &own);
+    statement.accepted_losses = lists::accepted(state, period, |pool| filter.includes(pool));
 
     if by == By::Pool {
         statement.pools = pools(state, query, owned.as_ref())?;
@@ -92,6 +88,8 @@ pub(super) fn add(
         let mut coverage = gaps.of_volume(period.from, &entries, |pool| filter.may_see(pool));
         coverage.is_final &= statement.excluded_adjustments.is_empty();
         statement.volume_coverage = Some(coverage);
+        statement.not_final_because = finality::of_entries(statement, state, &own, &others);
+        statement.tasks = tasks::list(call, &own);
     }
 
     let notes = &mut statement.notes;
@@ -174,39 +172,5 @@ fn list_adjustments(statement: &mut Statement, period: Days, filter: &PoolFilter
 
         let refused = late_usage::refused(state, day, day).filter(|one| filter.includes(one.pool));
         statement.excluded_adjustments.extend(refused_usage(state, refused));
-    }
-}
-
-/// Lists the missing data and the overlaps.
-fn list_entries(statement: &mut Statement, state: &State, entries: &[Entry<'_>]) {
-    let mut shortfalls = Vec::new();
-    for entry in entries {
-        match entry.kind {
-            EntryKind::Missing(shortfall) => shortfalls.push(shortfall),
-            EntryKind::Overlap { bytes } => statement.possible_overlaps.push(PossibleOverlap {
-                slave: entry.slave.to_owned(),
-                pool: name_of(state, entry.pool),
-                day: entry.days.from.into(),
-                bytes,
-                settle_with: Some(settle_command(state, entry.pool, entry.days)),
-            }),
-            // These are listed with the adjustments.
-            EntryKind::Refusal(_) => {}
-        }
-    }
-
-    // A list that is cut must keep what the statement waits for.
-    shortfalls.sort_by_cached_key(|shortfall| !shortfall.holds_final(state));
-    statement.missing_data = missing_data::list(state, &shortfalls, &mut statement.notes);
-    note_overlaps(statement);
-}
-
-fn note_overlaps(statement: &mut Statement) {
-    let listed = &statement.possible_overlaps;
-    if let Some(slaves) = slaves_text(listed.iter().map(|overlap| overlap.slave.as_str())) {
-        let bytes = human(listed.iter().map(|overlap| overlap.bytes).fold(0, u64::saturating_add));
-        statement
-            .notes
-            .push(format!("Up to {bytes} of {slaves} may be counted twice, because of a new state directory."));
     }
 }

@@ -1,0 +1,203 @@
+//! Tells an operator how to make a statement final.
+//!
+//! Each entry that holds `final` becomes a task, and all silent slaves share one. A task names the repair before the
+//! acceptance, because accepting an entry gives up usage that could still be billed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::settlement::{Days, days_of, gaps};
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::day::first_kept;
+use quartermaster_core::projection::accounting::entries::{Entry, EntryKind};
+use quartermaster_core::projection::accounting::missing_data::{Shortfall, slaves_text};
+use quartermaster_core::projection::slave::label;
+use quartermaster_core::projection::source::one_line;
+use quartermaster_presentation::health::{option, quoted};
+use quartermaster_types::duration::DAY_MS;
+use quartermaster_types::quantity::human;
+
+use super::super::missing_data::{self, can_forget};
+use super::lists::drop_command;
+use crate::native::handlers::Call;
+use crate::native::schema::{ClosingStep, ClosingTask, MissingReason, range_text};
+use crate::native::views::accounting::{adjust_command, name_of, pool_option, settle_command};
+
+/// Maximum number of tasks besides that for the silent slaves. The next statement has the following ones.
+const MAX_TASKS: usize = 20;
+/// Maximum number of slaves in one command.
+const MAX_FORGOTTEN: usize = 1_000;
+
+const ADJUST: &[Right] = &[Right::ManageCluster];
+const SET: &[Right] = &[Right::ManageCluster, Right::ManageTrust];
+
+/// A step, and the permissions that its command needs.
+struct Step {
+    text: String,
+    command: Option<String>,
+    needs: &'static [Right],
+}
+
+fn step(text: &str, command: String, needs: &'static [Right]) -> Step {
+    Step { text: text.to_owned(), command: Some(command), needs }
+}
+
+fn advice(text: &str) -> Step {
+    Step { text: text.to_owned(), command: None, needs: &[] }
+}
+
+/// Returns the tasks for which the caller may run a command.
+pub(super) fn list(call: &Call, entries: &[Entry<'_>]) -> Vec<ClosingTask> {
+    let state = &*call.view().state;
+    if !call.caller().may(Right::ManageCluster) && !call.caller().may(Right::EditPools) {
+        return Vec::new();
+    }
+
+    let holding = entries.iter().filter(|entry| entry.holds_final);
+    let (silent, others): (Vec<Entry<'_>>, Vec<_>) = holding.partition(|entry| can_be_forgotten(state, entry));
+    let tasks = runs(others).into_iter().take(MAX_TASKS).map(|entry| of_entry(state, &entry));
+
+    let permitted = |(problem, steps): (String, Vec<Step>)| {
+        let steps = steps.into_iter().filter(|step| step.needs.iter().all(|right| call.caller().may(*right)));
+        let steps: Vec<_> = steps.map(|Step { text, command, .. }| ClosingStep { text, command }).collect();
+        steps.iter().any(|step| step.command.is_some()).then_some(ClosingTask { problem, steps })
+    };
+    tasks.chain(of_silence(state, &silent)).filter_map(permitted).collect()
+}
+
+fn can_be_forgotten(state: &State, entry: &Entry<'_>) -> bool {
+    matches!(entry.kind, EntryKind::Missing(shortfall) if shortfall.reason == MissingReason::Silent)
+        && state.slaves.get(entry.slave).is_some_and(|slave| can_forget(state, slave))
+}
+
+/// Joins the refusals of a slave on consecutive days, because a backlog has one for each report.
+fn runs(entries: Vec<Entry<'_>>) -> Vec<Entry<'_>> {
+    let mut joined: Vec<Entry<'_>> = Vec::new();
+    let mut latest = BTreeMap::new();
+    for entry in entries {
+        if let EntryKind::Refusal(_) = entry.kind {
+            let run = latest.get(&(entry.slave, entry.pool)).and_then(|index| joined.get_mut::<usize>(*index));
+            if let Some(run) = run.filter(|run| entry.days.from.0 <= run.days.to.0 + 1) {
+                run.days.to = entry.days.to;
+                continue;
+            }
+            latest.insert((entry.slave, entry.pool), joined.len());
+        }
+        joined.push(entry);
+    }
+    joined
+}
+
+fn of_entry(state: &State, entry: &Entry<'_>) -> (String, Vec<Step>) {
+    let Entry { slave, pool, days, kind, .. } = *entry;
+    let (name, dates) = (label(state, slave), range_text(days.from.into(), days.to.into()));
+    let (problem, mut steps) = match kind {
+        EntryKind::Missing(shortfall) => {
+            let cause = one_line(&missing_data::entry(state, &shortfall).cause());
+            (format!("Slave {name} lacks data for {dates}: {cause}."), repair_loss(state, entry, &shortfall))
+        }
+        EntryKind::Overlap { bytes } => {
+            let problem = format!("Up to {} of slave {name} may be counted twice on {dates}.", human(bytes));
+            (problem, compare_and_set(state, entry, "Compare that day with its others."))
+        }
+        EntryKind::Refusal(_) => {
+            let problem = format!("Late usage of slave {name} for {dates} was refused.");
+            (problem, compare_and_set(state, entry, "See whether those bytes have been billed before."))
+        }
+        EntryKind::Estimate { bytes } => {
+            let problem =
+                format!("Slave {name} has reported again, but estimates still add {} to {dates}.", human(bytes));
+            (problem, vec![step("If all of its usage has arrived, drop the rest.", drop_command(slave, days), SET)])
+        }
+    };
+
+    steps.push(step(&format!("Or accept it{}.", reach(state)), settle_command(state, slave, pool, days), ADJUST));
+    (problem, steps)
+}
+
+/// Says what an acceptance covers besides its entry.
+fn reach(state: &State) -> &'static str {
+    if state.rules.accepts_losses_of_slaves() { "" } else { ", with all other entries of the pool on those days" }
+}
+
+fn repair_loss(state: &State, entry: &Entry<'_>, shortfall: &Shortfall<'_>) -> Vec<Step> {
+    match shortfall.reason {
+        MissingReason::Missed => {
+            let text = "Run its script for each of these days with --late.";
+            let command = late_report(state, entry);
+            vec![advice(text), step("Without the script, report each day by hand.", command, &[Right::ReportUsage])]
+        }
+        MissingReason::Silent => {
+            vec![advice("Look at its host. It can be forgotten once its missed days are settled.")]
+        }
+        MissingReason::Gap => vec![set(state, entry, "--add")],
+        _ => {
+            let (first, rest) = missing_data::repair(&missing_data::entry(state, shortfall)).split_at(1);
+            vec![advice(&format!("{}{rest}.", first.to_uppercase()))]
+        }
+    }
+}
+
+/// Returns the command that reports the first of a script's missed days.
+fn late_report(state: &State, entry: &Entry<'_>) -> String {
+    let day = entry.days.from;
+    let mut epochs = state.slaves.get(entry.slave).into_iter().flat_map(|slave| &slave.epochs);
+    let epoch = epochs.rfind(|epoch| gaps(epoch).any(|gap| gap.first > 0 && days_of(*gap).contains(day)));
+    let epoch =
+        epoch.filter(|epoch| !epoch.name.is_empty()).map(|epoch| format!(" {}", option("--epoch", &epoch.name)));
+
+    // The middle of the day lies within it whatever the time zone, and despite daylight saving time.
+    let days_ago = u64::from(state.calendar.today.0.saturating_sub(day.0));
+    let noon = state.calendar.starts[0].minus_ms(days_ago * DAY_MS).plus_ms(DAY_MS / 2);
+    format!(
+        "quartermaster usage report --late {}{} --sequence {} --time {noon} --bytes SIZE",
+        option("--slave", entry.slave),
+        epoch.unwrap_or_default(),
+        day.0
+    )
+}
+
+fn compare_and_set(state: &State, entry: &Entry<'_>, text: &str) -> Vec<Step> {
+    let Days { from, to } = entry.days;
+    let history = format!("quartermaster usage history --by slave --from {} --to {to}", from.back(1));
+    let compare = (from >= first_kept(state)).then(|| step(text, history, &[Right::View]));
+    let pool_change = if let EntryKind::Overlap { .. } = entry.kind { "--subtract" } else { "--add" };
+    compare.into_iter().chain([set(state, entry, pool_change)]).collect()
+}
+
+/// Returns the step that corrects a day. Once the usage by slave is no longer kept, it adjusts the pool with `pool_change`.
+fn set(state: &State, entry: &Entry<'_>, pool_change: &str) -> Step {
+    let day = Days::only(entry.days.from);
+    if day.from < first_kept(state) {
+        let pool = pool_option(name_of(state, entry.pool).as_deref());
+        let command = adjust_command(day, &pool, &format!("{pool_change} SIZE"));
+        return step("If you know by how much a day is wrong, adjust its pool.", command, ADJUST);
+    }
+    let command = adjust_command(day, &option("--slave", entry.slave), "--set SIZE");
+    step("If you know the right figure for a whole day, set it.", command, SET)
+}
+
+/// Returns one task for all of these silent slaves.
+fn of_silence(state: &State, entries: &[Entry<'_>]) -> Option<(String, Vec<Step>)> {
+    let named = slaves_text(entries.iter().map(|entry| label(state, entry.slave)))?;
+    let days = entries.iter().map(|entry| entry.days);
+    let days = days.reduce(|all, days| Days { from: all.from.min(days.from), to: all.to.max(days.to) })?;
+
+    let slaves: BTreeSet<&str> = entries.iter().map(|entry| entry.slave).collect();
+    let separator = if slaves.iter().any(|slave| slave.starts_with('-')) { " --" } else { "" };
+    let names: Vec<String> = slaves.into_iter().take(MAX_FORGOTTEN).map(quoted).collect();
+    let forget = format!("quartermaster slave forget{separator} {}", names.join(" "));
+
+    let whose = if state.rules.accepts_losses_of_slaves() { "--slave SLAVE" } else { "--pool POOL" };
+    let accept = format!("If you cannot wait for a host that will return, accept its days{}.", reach(state));
+    let steps = vec![
+        advice("Look at each host. If its agent starts again, it delivers what it has measured."),
+        step(
+            "Forget the retired ones. First remove the hosts that will return from this command.",
+            forget,
+            &[Right::EditPools],
+        ),
+        step(&accept, adjust_command(days, whose, "--add 0B"), ADJUST),
+    ];
+    Some((format!("Reports of {named} have stopped."), steps))
+}
