@@ -229,3 +229,30 @@ async fn a_statement_counts_the_expired_sessions_of_bound_types_even_after_they_
         assert!(last_row.contains(&cell), "{cell:?} is not in {last_row:?}");
     }
 }
+
+#[tokio::test]
+async fn the_other_pools_pay_for_shared_ones_to_the_cent() {
+    let estate = Estate::new();
+    for (pool, bytes) in [("web", 20), ("shop", 10), ("platform", 60)] {
+        estate.pool(pool, 100, pool).await;
+        estate.report(pool, bytes).await;
+    }
+    estate.report("unlisted", 10).await;
+
+    let path = format!("statement?period=this-month&cost=100&shared=platform&shared={REST}");
+    let rows = lines(&estate.get(&path).await["pools"], &["name", "used_bytes", "cost_cents", "shared"]);
+    assert_eq!(rows, ["platform 60 0 true", "web 20 6667 null", &format!("{REST} 10 0 true"), "shop 10 3333 null"]);
+    let (shared, plain) = (csv(&estate, &path).await, csv(&estate, "statement?period=this-month").await);
+    assert!(shared[0] == plain[0] && shared[1].contains("\"shared\"") && !shared[2].contains("shared"), "{shared:?}");
+
+    estate.refuses(&format!("{path}&shared=web&shared=shop")).await;
+    estate.refuses(&format!("{path}&by=index")).await;
+    estate.refuses("statement?shared=platform").await;
+    estate.ask(404, &format!("GET {path}&shared=plattform"), json!({})).await;
+
+    // An owner could compute the volume of any pool from the cost of their own.
+    estate.reporter("ann", None).await;
+    estate.ask(200, "PUT user-groups/team", json!({"roles": [], "members": ["ann"]})).await;
+    estate.ask(200, "PATCH pools/shop", json!({"owner": "team"})).await;
+    estate.ask_as("ann", 403, &format!("GET {path}"), json!({})).await;
+}

@@ -178,6 +178,8 @@ pub(super) const SLAVE_SORT: Parameter = parameter(
 pub(super) const SILENT_FOR_MS: Parameter =
     parameter("silent_for_ms", Integer, "Return only slaves whose last report is older than this many milliseconds.");
 pub(super) const SLAVE_STATE: Parameter = enum_filter("state", || SlaveStatus::ALL.map(SlaveStatus::name).to_vec());
+pub(super) const SHARED_POOL: Parameter =
+    parameter("shared", Repeated, "A pool whose part of the cost the others pay, by their volume. Can be repeated.");
 pub(super) const SPLIT_BY: Parameter =
     parameter("by", OneOf(&["index", "workers"]), "Split volume by index or, with `type`, seats by worker time.");
 pub(super) const TO: Parameter = parameter("to", Date, "The last license day to include.");

@@ -443,7 +443,7 @@ pub static ROUTES: &[Route] = &[
         .operation("getStatement", "Show a period's volume by pool and seat time by user and group, and split a cost")
         .for_owners()
         .response(one::<schema::Statement>())
-        .query(&[PERIOD, FROM, TO, COST, filter("stack"), filter("type"), SPLIT_BY, PAYING_GROUP, FORMAT]),
+        .query(&[PERIOD, FROM, TO, COST, filter("stack"), filter("type"), SPLIT_BY, PAYING_GROUP, SHARED_POOL, FORMAT]),
     sync_route("GET", "/api/v1/renewals", VIEW, renewal::get)
         .operation("getRenewals", "Show the licenses that expire soon, and the demand for seats and volume")
         .response(one::<schema::Renewals>())

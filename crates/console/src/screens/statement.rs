@@ -39,8 +39,10 @@ pub(crate) async fn load(visit: &Visit) -> Result<(Url, Statement)> {
 /// Returns an API request. The page's `for` parameter is `stack:NAME`, `type:NAME`, `workers:NAME`, `by:index` or empty.
 fn request(visit: &Visit, default: PeriodPreset) -> Url {
     let mut url = period::add_to(Url::api("statement"), visit, default).with("cost", visit.param("cost").trim());
-    let groups = visit.param("groups").split(',').map(str::trim).filter(|group| !group.is_empty());
-    url.pairs.extend(groups.map(|group| ("group".to_owned(), group.to_owned())));
+    for (list, parameter) in [("groups", "group"), ("shared", "shared")] {
+        let names = visit.param(list).split(',').map(str::trim).filter(|name| !name.is_empty());
+        url.pairs.extend(names.map(|name| (parameter.to_owned(), name.to_owned())));
+    }
 
     match visit.param("for").split_once(':') {
         Some((kind @ ("stack" | "type" | "by"), name)) => url.with(kind, name),
@@ -55,6 +57,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     if visit.may(Right::View) {
         inputs.push(Input::new("for", "For", scopes(visit).await?).value(visit.param("for")));
         inputs.push(line("groups", "Paying groups (a, b)"));
+        inputs.push(line("shared", "Shared pools (a, b)"));
     }
 
     let mut page = Page::new("statement", "Statement");
@@ -172,7 +175,9 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
             Cell::bytes(pool.used_bytes).reported(pool.reported_bytes),
             share(pool.share_ppm),
         ];
-        cells.extend(pool.cost_cents.map(cost));
+        cells.extend(
+            pool.cost_cents.map(|cents| cost(cents).note(if pool.shared { "Shared by the others" } else { "" })),
+        );
         cells.extend([peak, over]);
         cells
     };

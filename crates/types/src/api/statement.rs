@@ -125,6 +125,24 @@ pub struct Statement {
     /// How the caller can settle the first of the entries that hold `final`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<ClosingTask>,
+    /// The pools whose cost the request has spread over the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_pools: Vec<String>,
+    /// The stack that the request chose, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack: Option<String>,
+    /// The seat type that the request chose, if any.
+    #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
+    pub seat_type: Option<String>,
+    /// True if the caller may only see their own pools.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub owned_only: bool,
+    /// The cluster's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
+    /// The ids of the clusters from which this one was restored.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored_from: Vec<String>,
 }
 
 /// The volume of a pool in a period.
@@ -156,6 +174,13 @@ pub struct StatementPool {
     /// The user group that owns the pool now, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// True if the other pools pay for this one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shared: bool,
+    /// The numbers of the pools in this row. A pool keeps its number when it is deleted, and a new one with its name gets
+    /// another.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ids: Vec<u32>,
 }
 
 /// The volume of an index in a period.
@@ -236,11 +261,16 @@ pub struct StatementHolder {
 }
 
 impl Statement {
-    /// Returns "final" if all of its figures are, and otherwise "not final".
+    /// Returns true if both its volume and its seat time are final.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        self.volume_coverage.iter().chain(&self.seat_coverage).all(|coverage| coverage.is_final)
+    }
+
+    /// Returns "final" or "not final".
     #[must_use]
     pub fn finality(&self) -> &'static str {
-        let is_final = self.volume_coverage.iter().chain(&self.seat_coverage).all(|coverage| coverage.is_final);
-        if is_final { "final" } else { "not final" }
+        if self.is_final() { "final" } else { "not final" }
     }
 
     /// The label of a pool without a name.

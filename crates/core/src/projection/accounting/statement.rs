@@ -65,6 +65,7 @@ pub struct PoolSum {
     /// `None` for the volume of slaves that were in no pool.
     pub name: Option<Name>,
     pub stack: Name,
+    pub uids: Vec<PoolUid>,
     /// True if such a pool exists now.
     pub exists: bool,
     /// The volume, including adjustments.
@@ -119,10 +120,12 @@ pub fn pools(state: &State, period: Days) -> Vec<PoolSum> {
         let known = state.pools.histories.get(&uid).map(|pool| (pool.name.clone(), pool.stack.clone()));
         let (name, stack) = known.unwrap_or_else(|| (format!("#{uid}").into(), Name::default()));
         let is_deleted = !state.pools.names.contains_key(&uid);
-        *by_name.entry((name.clone(), stack.clone(), is_deleted)).or_insert_with(|| {
+        let row = *by_name.entry((name.clone(), stack.clone(), is_deleted)).or_insert_with(|| {
             sums.push(PoolSum { name: Some(name), stack, ..PoolSum::default() });
             sums.len() - 1
-        })
+        });
+        sums[row].uids.push(uid);
+        row
     };
 
     // Existing pools get a row even if they were not used.

@@ -121,6 +121,7 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
             value("days_over", pool.days_over),
             text("owner", pool.owner.as_deref().unwrap_or_default()),
             value("deleted", pool.deleted),
+            text("reason", if pool.shared { "shared" } else { "" }),
         ];
         sheet.row(
             &[

@@ -37,24 +37,30 @@ struct Query<'a> {
     by: Option<&'a str>,
     /// The user groups that pay for seats. If this is empty, all groups do.
     paying_groups: BTreeSet<Name>,
+    /// The pools whose cost the others pay.
+    shared_pools: BTreeSet<Name>,
 }
 
 impl Query<'_> {
     fn parse(call: &Call) -> Result<Query<'_>> {
         let cost = call.head.param("cost").map(str::parse::<Cents>).transpose();
-        let groups = call.head.query.iter().filter(|(name, _)| name == "group");
+        let all = |wanted: &str| {
+            call.head.query.iter().filter(|(name, _)| name == wanted).map(|(_, value)| value.into()).collect()
+        };
         let query = Query {
             period: period::requested(call, PeriodPreset::LastMonth)?,
             cost: cost.map_err(|error| bad("cost", error.to_string()))?.map(|cost| cost.0),
             stack: call.head.param("stack"),
             seat_type: call.head.param("type"),
             by: call.head.param("by"),
-            paying_groups: groups.map(|(_, group)| group.into()).collect(),
+            paying_groups: all("group"),
+            shared_pools: all("shared"),
         };
 
         // The route also admits the owners of pools, who lack the `view` permission. These parameters would show them
         // more than their own pools.
-        if query.seat_type.is_some() || query.by.is_some() || !query.paying_groups.is_empty() {
+        let has_lists = !query.paying_groups.is_empty() || !query.shared_pools.is_empty();
+        if query.seat_type.is_some() || query.by.is_some() || has_lists {
             call.caller().must(Right::View)?;
         }
 
@@ -68,6 +74,9 @@ impl Query<'_> {
         if !query.paying_groups.is_empty() && !query.has_seats() {
             return Err(bad("group", "groups pay only for seats"));
         }
+        if !query.shared_pools.is_empty() && (query.cost.is_none() || query.seat_type.is_some() || query.by.is_some()) {
+            return Err(bad("shared", "requires a cost that is split by pool"));
+        }
         Ok(query)
     }
 
@@ -79,6 +88,7 @@ impl Query<'_> {
 pub(in crate::native) fn get(call: &Call) -> Result {
     let query = Query::parse(call)?;
     let is_csv = sheet::is_requested(call)?;
+    let state = &*call.view().state;
     let mut statement = Statement {
         from: query.period.from.into(),
         to: query.period.to.into(),
@@ -100,11 +110,17 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         accepted_losses: Vec::new(),
         not_final_because: Vec::new(),
         tasks: Vec::new(),
+        shared_pools: query.shared_pools.iter().map(Name::to_string).collect(),
+        stack: query.stack.map(str::to_owned),
+        seat_type: query.seat_type.map(str::to_owned),
+        owned_only: !call.caller().may(Right::View),
+        cluster_id: Some(state.cluster_id.to_string()),
+        restored_from: state.ancestors.iter().map(|ancestor| ancestor.cluster_id.to_string()).collect(),
     };
 
-    let mut gaps = CoverageNotes::new(&call.view().state, query.period);
+    let mut gaps = CoverageNotes::new(state, query.period);
     if query.has_seats() && call.caller().may(Right::View) {
-        seats::add(&mut statement, &call.view().state, &query, &mut gaps)?;
+        seats::add(&mut statement, state, &query, &mut gaps)?;
     }
     if query.seat_type.is_none() {
         volume::add(&mut statement, call, &query, &mut gaps)?;

@@ -11,11 +11,11 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::accounting::entries;
-use quartermaster_core::projection::accounting::statement;
+use quartermaster_core::projection::accounting::statement::{self, PoolSum};
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_core::projection::usage::breakdown::{Breakdown, By};
 
-use super::super::period::provisional_note;
+use super::super::period::{bad, provisional_note};
 use super::{Call, CoverageNotes, Query, Result, finality, lists, shares, tasks};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
@@ -122,9 +122,14 @@ fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Re
     }
 
     // Shares are computed over all pools, including those that the caller may not see.
-    let shares = shares(&sums.iter().map(|sum| sum.bytes).collect::<Vec<_>>(), query.cost);
+    let is_shared = |sum: &PoolSum| sum.name.as_ref().is_some_and(|name| query.shared_pools.contains(name));
+    let volumes: Vec<u64> = sums.iter().map(|sum| sum.bytes).collect();
+    let paying: Vec<u64> = sums.iter().map(|sum| if is_shared(sum) { 0 } else { sum.bytes }).collect();
+    check_shared(state, query, &paying)?;
+    let shares = shares(&volumes, None).zip(shares(&paying, query.cost));
+
     let mut rows = Vec::new();
-    for (sum, (share_ppm, cost_cents)) in sums.into_iter().zip(shares) {
+    for (sum, ((share_ppm, _), (_, cost_cents))) in sums.into_iter().zip(shares) {
         let current = if sum.exists { sum.name.as_ref() } else { None };
         let is_visible = owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)));
         if !is_visible {
@@ -133,9 +138,11 @@ fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Re
 
         rows.push(StatementPool {
             owner: current.and_then(|name| state.pools.owners.get(name)).map(Name::to_string),
+            shared: is_shared(&sum),
             deleted: sum.name.is_some() && !sum.exists,
             name: sum.name.map(Into::into),
             stack: sum.stack.into(),
+            ids: sum.uids,
             used_bytes: sum.bytes,
             reported_bytes: (sum.reported_bytes != sum.bytes).then_some(sum.reported_bytes),
             share_ppm,
@@ -146,6 +153,22 @@ fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Re
         });
     }
     Ok(rows)
+}
+
+/// Rejects a misspelled pool, which would otherwise pay its own part, and a cost that no pool is left to pay.
+fn check_shared(state: &State, query: &Query<'_>, paying: &[u64]) -> Result<()> {
+    if query.shared_pools.is_empty() {
+        return Ok(());
+    }
+
+    let known: BTreeSet<&Name> = state.pools.histories.values().map(|pool| &pool.name).collect();
+    if let Some(name) = query.shared_pools.iter().find(|name| !known.contains(name)) {
+        return Err(missing("pool", name));
+    }
+    if paying.iter().all(|bytes| *bytes == 0) {
+        return Err(bad("shared", "no other pool has volume in this period, so none could pay"));
+    }
+    Ok(())
 }
 
 fn indexes(breakdown: Breakdown<'_>, period: Days, cost: Option<u64>) -> Vec<StatementIndex> {
