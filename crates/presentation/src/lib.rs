@@ -6,6 +6,7 @@
 
 pub mod address;
 pub mod audit;
+pub mod bill_changes;
 pub mod borrow_proof;
 pub mod build_info;
 pub mod columns;

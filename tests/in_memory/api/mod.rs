@@ -7,6 +7,7 @@ mod attention;
 mod attention_histories;
 mod attention_levels;
 mod attention_metrics;
+mod bill_changes;
 mod changes;
 mod closing;
 mod conditions;

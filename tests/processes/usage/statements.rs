@@ -80,3 +80,33 @@ fn usage_is_adjusted_and_every_history_takes_a_period() {
     let report = std::fs::read(cluster.path("report.tar")).unwrap();
     assert!(String::from_utf8_lossy(&report).contains("by -100 bytes"));
 }
+
+#[test]
+fn a_saved_statement_gives_the_days_and_options_for_its_differences() {
+    let cluster = Cluster::licensed(1);
+    for (pool, bytes) in [("web", "300B"), ("shop", "100B"), ("platform", "5B")] {
+        cluster.run(&format!("pool create {pool} --quota 1KB --slave {pool}")).succeeds();
+        cluster.run(&format!("usage report --slave {pool} --sequence 1 --bytes {bytes}")).succeeds();
+    }
+    let saved = cluster
+        .run("statement --period this-month --cost 100 --shared platform -o json")
+        .succeeds()
+        .stdout()
+        .to_owned();
+    cluster.run("usage report --slave shop --sequence 2 --bytes 200B").succeeds();
+
+    // Windows PowerShell's `>` writes UTF-16 with a byte-order mark.
+    let file = cluster.path("bill.json");
+    let text = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
+    std::fs::write(&file, Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+
+    let compare = |options: &str| cluster.run(&format!("statement --changed-since {} {options}", file.display()));
+    compare("--cost 100").succeeds().prints("+200 B").prints("+25.00").prints("-25.00");
+    compare("-o csv").succeeds().prints(r#""web",false,,300,300,0,,,,75.00,50.00,-25.00"#);
+    compare("--cost 200").exits(2).prints_to_stderr("not made with this --cost");
+
+    std::fs::write(&file, compare("-o json").succeeds().stdout()).unwrap();
+    compare("").succeeds().prints("Nothing has changed.");
+    std::fs::write(&file, cluster.run("statement -o csv").succeeds().stdout()).unwrap();
+    compare("").exits(2).prints_to_stderr("is not the JSON of a statement");
+}

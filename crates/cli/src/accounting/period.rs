@@ -15,7 +15,7 @@ pub(crate) struct PeriodOptions {
     period: Option<PeriodPreset>,
     /// First license day, such as 2026-11-01
     #[arg(long, value_name = "DATE", value_parser = parse_date)]
-    from: Option<Date>,
+    pub(super) from: Option<Date>,
     /// Last license day [default: today]
     #[arg(long, value_name = "DATE", value_parser = parse_date)]
     pub(crate) to: Option<Date>,

@@ -3,16 +3,18 @@
 //! The cluster computes the statement, and this module formats it. Volume is split by pool or by index. Seats are split
 //! by how long they were held, optionally weighted by their workers.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use quartermaster_client::types::{
     Cents, PeriodPreset, Statement, StatementHolder, UsageAdjustment, hours_text, percent_text,
 };
-use quartermaster_client::{Request, StatementScope};
+use quartermaster_client::{Period, Request, StatementScope};
 use quartermaster_types::quantity::human;
 
 use super::adjustment::with_reported;
-use super::missing_data;
 use super::period::{self, PeriodOptions};
+use super::{changes, missing_data};
 use crate::print::{Kind, format_cell, grid, plain};
 use crate::{Context, Failure};
 
@@ -22,8 +24,10 @@ Examples:
   quartermaster statement --period last-quarter --cost 36000
   quartermaster statement --type review --cost 1200.50
   quartermaster statement --type review --by workers --group aero --group hull --cost 1600
+  quartermaster statement --cost 12000 --shared platform
   quartermaster statement --by index --cost 12000
   quartermaster statement --from 2026-11-01 --to 2026-11-15 -o csv
+  quartermaster statement --changed-since november.json
 
 The default period is last-month.";
 
@@ -47,28 +51,77 @@ pub(crate) struct StatementCommand {
     /// User group that pays for its members' seats; can be repeated [default: all groups, unless a user is in several]
     #[arg(long, value_name = "GROUP")]
     group: Vec<String>,
+    /// Pool whose part of the cost the other pools pay, by their volume; can be repeated
+    #[arg(long, value_name = "POOL", conflicts_with_all = ["seat_type", "by"])]
+    shared: Vec<String>,
+    /// Show what has changed since this statement was saved with -o json; the file gives the days, the cost and the options
+    #[arg(long, value_name = "FILE", conflicts_with = "period")]
+    changed_since: Option<PathBuf>,
 }
 
 impl StatementCommand {
-    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let scope = self.stack.map(StatementScope::Stack).or(self.seat_type.map(StatementScope::SeatType));
-        let period = self.period.or(PeriodPreset::LastMonth)?;
-        let mut request =
-            Request::statement(period, &scope.unwrap_or(StatementScope::All), self.cost).maybe("by", self.by.as_ref());
-        for group in &self.group {
-            request = request.query("group", group);
+    pub(crate) async fn run(mut self, context: &Context) -> Result<(), Failure> {
+        let Some(path) = self.changed_since.take() else {
+            let request = self.request(self.period.or(PeriodPreset::LastMonth)?);
+            return period::show(context, request, |statement: &Statement| &statement.notes, tables).await;
+        };
+
+        let saved = changes::read(&path)?;
+        self.take_options(&saved)?;
+        changes::show(context, self.request(Period::Between(saved.from, saved.to)), &saved, &path).await
+    }
+
+    fn request(&self, period: Period) -> Request {
+        let request = Request::statement(period, &StatementScope::All, self.cost);
+        let request = request.maybe("stack", self.stack.as_ref()).maybe("type", self.seat_type.as_ref());
+        let lists =
+            self.group.iter().map(|group| ("group", group)).chain(self.shared.iter().map(|pool| ("shared", pool)));
+        lists.fold(request.maybe("by", self.by.as_ref()), |request, (name, value)| request.query(name, value))
+    }
+
+    /// Replaces the options with those of a saved statement. An option can be repeated, but not changed.
+    fn take_options(&mut self, saved: &Statement) -> Result<(), Failure> {
+        fn check<T: PartialEq>(option: &str, given: Option<&T>, saved: Option<&T>) -> Result<(), Failure> {
+            if given.is_none() || given == saved {
+                return Ok(());
+            }
+            Err(Failure::usage(format!("the saved statement was not made with this {option}"))
+                .hint(format!("leave out {option}")))
         }
 
-        period::show(context, request, |statement: &Statement| &statement.notes, tables).await
+        let cost = saved.cost_cents.map(Cents);
+        check("--from", self.period.from.as_ref(), Some(&saved.from))?;
+        check("--to", self.period.to.as_ref(), Some(&saved.to))?;
+        check("--cost", self.cost.as_ref(), cost.as_ref())?;
+        check("--by", self.by.as_ref(), saved.by.as_ref())?;
+        for (option, given, saved) in
+            [("--group", &self.group, &saved.paying_groups), ("--shared", &self.shared, &saved.shared_pools)]
+        {
+            given.iter().try_for_each(|name| check(option, Some(name), saved.iter().find(|other| *other == name)))?;
+        }
+        (self.cost, self.by) = (cost, saved.by.clone());
+        (self.group, self.shared) = (saved.paying_groups.clone(), saved.shared_pools.clone());
+
+        // A file of version 0.13 lacks these two options, along with the cluster's id.
+        if saved.cluster_id.is_some() {
+            check("--stack", self.stack.as_ref(), saved.stack.as_ref())?;
+            check("--type", self.seat_type.as_ref(), saved.seat_type.as_ref())?;
+            (self.stack, self.seat_type) = (saved.stack.clone(), saved.seat_type.clone());
+        }
+        Ok(())
     }
+}
+
+/// Returns the first lines of the output, which say whether a statement is final, and why not.
+pub(super) fn title(subject: &str, statement: &Statement) -> String {
+    let mut title = format!("{subject} for {} to {}: {}\n", statement.from, statement.to, statement.finality());
+    title.extend(statement.not_final_because.iter().map(|reason| format!("  {}\n", plain(reason))));
+    title
 }
 
 /// Returns the sections of the output. Empty ones are not printed.
 fn tables(statement: &Statement) -> Vec<String> {
-    let mut title = format!("Statement for {} to {}: {}\n", statement.from, statement.to, statement.finality());
-    title.extend(statement.not_final_because.iter().map(|reason| format!("  {}\n", plain(reason))));
-
-    let mut sections = vec![title];
+    let mut sections = vec![title("Statement", statement)];
     if !statement.pools.is_empty() {
         sections.push(format!("Volume: {}\n{}", human(statement.used_bytes), pools(statement)));
     }
@@ -97,7 +150,7 @@ fn pools(statement: &Statement) -> String {
     let rows = statement.pools.iter().map(|pool| {
         let name = plain(pool.name.as_deref().unwrap_or(Statement::NO_POOL));
         let cells = vec![
-            if pool.deleted { name + " (deleted)" } else { name },
+            name + if pool.deleted { " (deleted)" } else { "" } + if pool.shared { " (shared)" } else { "" },
             format_cell(&pool.stack, Kind::Plain),
             format_cell(&pool.owner, Kind::Plain),
             with_reported(pool.used_bytes, pool.reported_bytes),

@@ -36,7 +36,7 @@ const LISTED_MS: u64 = 7 * 86_400_000;
 /// usage is summed over [`COMPARED_DAYS`] days, ending on the last day that has late usage.
 const NEGLIGIBLE_RATIO: u64 = 1_000;
 const COMPARED_DAYS: u32 = 31;
-pub(in crate::native) const CORRECT_BILLS: &str = "correct any bill that you have already sent for these days";
+pub(in crate::native) const CORRECT_BILLS: &str = "correct any bill that you have already sent for these days; `statement --changed-since FILE` gives the differences";
 
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.body_bytes).await?;
