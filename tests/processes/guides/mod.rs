@@ -37,6 +37,7 @@ pages! {
     budgets: "docs/guides/budgets.md",
     configuration_in_git: "docs/guides/configuration-in-git.md",
     flexnet: "docs/guides/flexnet.md",
+    focus: "docs/guides/focus.md",
     history: "docs/guides/history.md",
     license_apis: "docs/guides/license-apis.md",
     licenses: "docs/guides/licenses.md",
@@ -75,7 +76,7 @@ fn steps_of(path: &str) -> Vec<Step> {
 
 fn follow_as_admin(path: &str) {
     require!(Faketime);
-    for program in ["curl", "openssl", "python3"] {
+    for program in ["curl", "jq", "openssl", "python3"] {
         if read(path).contains(program) {
             require!(Program(program));
         }
