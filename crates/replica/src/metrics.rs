@@ -228,7 +228,7 @@ pub const ALL: &[Metric] = &[
         "Information about an installed license; always 1.",
         &["license", "dialect", "stack", "type", "owner", "label"],
     ),
-    scraped(LICENSE_EXPIRY, "Expiry time of a license; absent for perpetual licenses.", &["license", "stack"]),
+    scraped(LICENSE_EXPIRY, "Time at which a license expires or gives way to another; absent if it is perpetual, or superseded for good.", &["license", "stack"]),
     scraped(LICENSE_START, "Time at which a license becomes valid.", &["license", "stack"]),
     scraped(LICENSE_COVERED, "Whether a license's expiry needs no warning, as when it is renewed or accepted.", &["license"]),
     scraped(LICENSE_LOSS, "Amount by which a limit drops when a license that is not covered expires.", &["license", "kind", "name"]),

@@ -27,7 +27,7 @@ pub(super) fn status(license: &License, state: &State) -> &'static str {
     match license.status(state, state.now) {
         LicenseStatus::Valid => "active",
         LicenseStatus::Expired => "expired",
-        LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "invalid",
+        LicenseStatus::NotYetValid | LicenseStatus::Untrusted | LicenseStatus::Superseded => "invalid",
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ..List::default()
     };
     let row = |license: &License| list_row(visit, license, active_group, lapses.contains(&license.id));
-    // `unused` is only set on the built-in license, as long as no slave reports the quantity that it limits.
+    // `unused` is only set on the cluster's initial built-in license.
     let is_hidden = |license: &License| license.unused;
     let licenses = licenses.section_without(visit, is_hidden, row);
 
@@ -57,7 +57,7 @@ fn list_row(visit: &Visit, license: &License, active_group: Option<&String>, is_
     let state = if has_inactive_volume && !is_lapsing {
         Cell::badge(Tone::Info, "valid").note("Its group is not active")
     } else {
-        installed_state(license, is_lapsing)
+        installed_state(visit, license, is_lapsing)
     };
 
     let accepted = license.acceptance.as_ref().map(|acceptance| format!("Expiry accepted by {}", acceptance.user));
@@ -86,12 +86,13 @@ async fn lapses(visit: &Visit) -> Result<BTreeSet<String>> {
 }
 
 /// Shows an installed license's state. An expiry is highlighted only if the license lapses without a renewal.
-fn installed_state(license: &License, is_lapsing: bool) -> Cell {
-    match (license.state, is_lapsing) {
+fn installed_state(visit: &Visit, license: &License, is_lapsing: bool) -> Cell {
+    let state = match (license.state, is_lapsing) {
         (LicenseState::Valid, true) => Cell::badge(Tone::Warning, "expires soon"),
         (LicenseState::Expired, false) => Cell::badge(Tone::Info, "expired"),
-        _ => state(license),
-    }
+        _ => state(visit, license),
+    };
+    license.superseded_by.iter().fold(state, |state, id| state.note(format!("License {id:.8} is in force")))
 }
 
 /// Lists the license groups. Splunk's predefined groups always exist, so those without a license are collapsed.
@@ -142,7 +143,8 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let origin = names!(License: format kind issue key created installed id)
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
 
-    let state = installed_state(&license, lapses(visit).await?.contains(id));
+    let is_lapsing = lapses(visit).await?.contains(id);
+    let state = installed_state(visit, &license, is_lapsing);
     let mut actions = vec![
         ActionId::RenewLicense,
         ActionId::ReplaceLicense,
@@ -154,7 +156,7 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         // A built-in license has no document.
         actions.retain(|id| ![ActionId::LicenseText, ActionId::RevokeLicense].contains(id));
     }
-    if license.expires.is_some() {
+    if is_lapsing || license.acceptance.is_some() || (license.expires.is_some() && license.superseded_by.is_none()) {
         actions.insert(
             2,
             if license.acceptance.is_some() { ActionId::WithdrawAcceptance } else { ActionId::AcceptExpiry },
@@ -194,7 +196,7 @@ fn term_title(term: &Term) -> Option<String> {
 }
 
 pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
-    facts_with(visit, license, state(license))
+    facts_with(visit, license, state(visit, license))
 }
 
 fn facts_with(visit: &Visit, license: &License, state: Cell) -> Block {
@@ -215,12 +217,14 @@ pub(super) fn link(visit: &Visit, text: &str, id: &str) -> Cell {
 }
 
 /// Shows whether a license is valid, and if not, why.
-fn state(license: &License) -> Cell {
+fn state(visit: &Visit, license: &License) -> Cell {
+    let start = format!("Starts {}", visit.clock.minute(license.starts));
     let (tone, reason) = match license.state {
         LicenseState::Valid => (Tone::Good, ""),
         LicenseState::Expired => (Tone::Bad, "No longer valid"),
         LicenseState::Untrusted => (Tone::Bad, "Signing key is not trusted"),
-        LicenseState::NotYetValid => (Tone::Info, "Start date is in the future"),
+        LicenseState::NotYetValid => (Tone::Info, &*start),
+        LicenseState::Superseded => (Tone::Info, ""),
         LicenseState::Other => (Tone::Warning, ""),
     };
     Cell::badge(tone, license.state.as_str()).note(reason)

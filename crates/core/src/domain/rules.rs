@@ -345,5 +345,7 @@ predicates! {
         reviews_estimates,
         /// Forgetting the last agent of a silent host closes the silence of its teams.
         closes_silences_of_teams,
+        /// Licenses of Elasticsearch and Redis Enterprise stay installed, and the one in force is computed.
+        keeps_superseded_licenses,
     }
 }

@@ -17,6 +17,8 @@ use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, signed, stamp};
 
+use crate::replacement::instead_of;
+
 /// A world of `slaves` slaves that all reported today, with `pools` sized pools and the automatic one, all over quota.
 fn world_with(slaves: u64, pools: u64) -> World {
     let mut world = World::licensed(pools);
@@ -195,8 +197,9 @@ fn a_replacement_is_installed_when_the_license_limit_is_reached() {
     }
     let full = Outcome::Refused(Refusal::TooMany { what: Word::LICENSES, limit: MAX_LICENSES as u64 });
     assert_eq!(install(bare(0)), full);
-    assert!(matches!(install(redis("second")), Outcome::Done(_)), "it takes the place of the first");
+    assert_eq!(install(redis("second")), full, "the first one would stay");
     assert!(matches!(install(issue(2)), Outcome::Done(_)), "it supersedes the first issue");
     assert_eq!(install(bare(0)), full);
+    assert!(matches!(world.run(world.admin(), instead_of(&["first"], redis("second"))), Outcome::Done(_)));
     assert_eq!(world.ledger.state.licensing.licenses.len(), MAX_LICENSES);
 }

@@ -21,8 +21,7 @@ use quartermaster_core::domain::license::{LicenseStatus, Term};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::transient::{is_idle, is_transient};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::time::NEVER;
-use quartermaster_core::projection::license::expiry::Coverage;
+use quartermaster_core::projection::license::expiry::{Coverage, ending};
 use quartermaster_core::projection::license::licensed_use::{self, Grantors, exceeded};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::pool::{self, PoolView};
@@ -198,6 +197,7 @@ fn licenses(text: &mut Exposition, state: &State) {
             LicenseStatus::Expired => "expired",
             LicenseStatus::NotYetValid => "not_yet_valid",
             LicenseStatus::Untrusted => "untrusted",
+            LicenseStatus::Superseded => "superseded",
         };
         *counts.entry((dialect, status)).or_default() += 1;
 
@@ -215,9 +215,7 @@ fn licenses(text: &mut Exposition, state: &State) {
         let owner = license.owner.to_string();
         info.push((vec![id.clone(), dialect.to_owned(), stack.clone(), kind, owner, license.label.to_string()], 1.0));
         starts.push((vec![id.clone(), stack.clone()], value(license.starts.seconds())));
-        if license.expires != NEVER {
-            ends.push((vec![id, stack], value(license.expires.seconds())));
-        }
+        ends.extend(ending(state, license).map(|period| (vec![id, stack], value(period.expires.seconds()))));
     }
 
     text.gauge(metrics::LICENSE_INFO, info);
@@ -253,7 +251,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     let coverage = Coverage::new(state);
     let mut covered = Vec::new();
     let mut lost = Vec::new();
-    for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
+    for license in state.licensing.licenses.values().filter(|license| ending(state, license).is_some()) {
         let id = hex::encode(&license.id[..6]);
         let losses = coverage.warned_losses(license);
         for loss in &losses {

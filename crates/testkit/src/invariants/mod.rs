@@ -35,10 +35,10 @@ fn offenders(state: &State) {
     assert_eq!(state.licensing.active_stacks, stack::active(state));
 }
 
-/// One license in force of each product that has one at a time; nothing that was revoked, and no issue below the
+/// Before rules 18, one license in force of each product that has one at a time; nothing that was revoked, and no issue below the
 /// highest of its license.
 fn licenses(state: &State) {
-    for seat_type in [Format::Elastic, Format::Redis] {
+    for seat_type in [Format::Elastic, Format::Redis].into_iter().filter(|_| !state.rules.keeps_superseded_licenses()) {
         let of_product = |license: &&std::sync::Arc<License>| in_force::product_of(license) == Some(seat_type);
         let all = state.licensing.licenses.values().filter(of_product);
         let (waiting, begun): (Vec<_>, Vec<_>) =
@@ -51,8 +51,10 @@ fn licenses(state: &State) {
             !state.licensing.revoked.contains(&license.id) && !state.licensing.revoked_series.contains(&series),
             "revoked and here"
         );
-        // A renewal takes over even if the license in force has been given a higher number in the meantime.
-        let was_renewal = in_force::product_of(license).is_some() && license.starts > license.installed;
+        // A renewal takes over even if the license in force has been given a higher number in the meantime. Since
+        // rules 18, it also leaves the lower number installed.
+        let was_renewal = in_force::product_of(license).is_some()
+            && (license.starts > license.installed || state.rules.keeps_superseded_licenses());
         for term in license.terms.iter().filter(|_| !was_renewal) {
             let Term::Issue(issue) = term else { continue };
             let newest = state.licensing.issues.get(&(license.format, issue.series.clone())).copied();

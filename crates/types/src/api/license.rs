@@ -36,7 +36,7 @@ pub struct License {
     pub id: String,
     /// The format of the license document.
     pub format: String,
-    /// The state of the license: `valid`, `expired`, `not_yet_valid` or `untrusted`.
+    /// The state of the license: `valid`, `expired`, `not_yet_valid`, `untrusted` or `superseded`.
     pub state: LicenseState,
     /// The id of the key that signed the license.
     pub key: Option<String>,
@@ -58,16 +58,19 @@ pub struct License {
     pub installed: Option<Timestamp>,
     /// The entitlements and conditions of the license.
     pub terms: Vec<Term>,
-    /// True for the built-in license that every cluster starts with, while no slave reports the level that it limits.
-    /// Tables omit such a license. Absent if it is false.
+    /// True for the built-in license that every cluster starts with, while it is superseded or no slave reports the level
+    /// that it limits. Tables omit such a license. Absent if it is false.
     #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub unused: bool,
-    /// In the response to an installation, the licenses that it removes. Absent if there are none.
+    /// In the response to an installation, the licenses that it removes or supersedes. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<ReplacedLicense>,
     /// The acceptance of the license's expiry. Absent if there is none that holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acceptance: Option<Acceptance>,
+    /// The id of the license that is in force instead, if this one is of Elasticsearch or Redis Enterprise and has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub superseded_by: Option<String>,
 }
 
 impl License {
@@ -123,7 +126,7 @@ pub struct ReplacedLicense {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct LicenseWarnings {
-    /// The ids of the licenses that would be added. Those that are refused or replaced by a later one are left out.
+    /// The ids of the licenses that would be added. Those that are refused, replaced or superseded by a later one are left out.
     pub added: Vec<String>,
     /// The warnings that remain once all of them are added.
     pub warnings: Vec<String>,
@@ -168,9 +171,10 @@ pub struct LicensedUse {
     pub limit: Option<u64>,
     /// A description, such as "23 of 24 shards".
     pub text: String,
-    /// The ids of the installed licenses that have a term for it, valid ones first.
+    /// The ids of the installed licenses that have a term for it, valid ones first. For Elasticsearch and Redis Enterprise,
+    /// this is only the one in force.
     pub licenses: Vec<String>,
-    /// The time of the next license expiry that lowers the limit; absent if there is none.
+    /// The time at which the end of one of these licenses next lowers the limit; absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_expiry: Option<Timestamp>,
 }
@@ -341,6 +345,8 @@ string_enum! {
         NotYetValid = "not_yet_valid",
         /// The key that signed the license is not trusted.
         Untrusted = "untrusted",
+        /// The license has not expired, but another one of its product is in force.
+        Superseded = "superseded",
     }
 }
 

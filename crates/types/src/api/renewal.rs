@@ -101,8 +101,11 @@ pub struct ExpiringLicense {
     pub display_name: Option<String>,
     /// The sources on which the license is installed; empty if it is installed on this cluster.
     pub sources: Vec<String>,
-    /// The time at which the license expires.
+    /// The time at which the license expires, or gives way to `next` before that.
     pub expires: Timestamp,
+    /// The installed license of Elasticsearch or Redis Enterprise that is in force next, possibly after a gap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<NextLicense>,
     /// The limits that drop at that time; empty if other licenses make up for it.
     pub losses: Vec<ExpiryLoss>,
     /// The worst verdict among `losses`; absent if there are none.
@@ -119,6 +122,17 @@ impl ExpiringLicense {
     pub fn name(&self) -> &str {
         self.display_name.as_deref().unwrap_or(&self.label)
     }
+}
+
+/// A license that follows another.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct NextLicense {
+    /// The license id.
+    pub id: String,
+    /// The time from which it is in force.
+    pub from: Timestamp,
 }
 
 /// The features of a source that expire at the same time.

@@ -5,6 +5,7 @@ mod expiry;
 mod life_cycle;
 mod names;
 mod overview;
+mod succession;
 mod takeover;
 mod timeline;
 mod warnings;

@@ -1,6 +1,7 @@
 //! The names of licenses in the journal.
 
 use quartermaster_core::domain::license::Format::Elastic;
+use quartermaster_core::domain::state::RULES_17;
 use serde_json::json;
 
 use super::{LATER, Site, claims, with};
@@ -8,7 +9,7 @@ use crate::api::estate::lines;
 
 #[tokio::test]
 async fn a_replacement_is_shown_under_the_new_license_and_found_under_both() {
-    let site = Site::new().await;
+    let site = Site::under(RULES_17).await;
     let old = site.install(Elastic, with(with(claims(Elastic, 5, LATER), "uid", "first"), "type", "gold")).await;
     let new = site.install(Elastic, with(claims(Elastic, 5, LATER), "uid", "second")).await;
     site.estate.ask(204, &format!("DELETE licenses/{}", new.id), json!({})).await;

@@ -3,7 +3,8 @@
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::Format::{self, Elastic, Immuta, Native, Nuix, Redis, Splunk};
-use quartermaster_core::domain::state::{RULES_16, RULES_17};
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_16, RULES_17};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{self, system};
 use serde_json::{Value, json};
@@ -17,7 +18,7 @@ const STARTS: &str = "2026-12-22";
 /// The time from the cluster's start to [`STARTS`].
 const START_MS: u64 = 30 * DAY - 10 * 3_600_000;
 
-fn renewal(format: Format, amount: u64, starts: &str) -> Value {
+pub(super) fn renewal(format: Format, amount: u64, starts: &str) -> Value {
     let claim = match format {
         Splunk => "creation_time",
         Elastic => "start_date",
@@ -31,14 +32,18 @@ fn renewal(format: Format, amount: u64, starts: &str) -> Value {
 impl Site {
     /// Returns a site with a license for 20, and its renewal.
     async fn waiting(format: Format, amount: u64, starts: &str) -> (Site, [Installed; 2]) {
-        let site = Site::new().await;
+        Site::waiting_under(NEWEST_RULES, format, amount, starts).await
+    }
+
+    async fn waiting_under(rules: Rules, format: Format, amount: u64, starts: &str) -> (Site, [Installed; 2]) {
+        let site = Site::under(rules).await;
         let old = site.install(format, claims(format, 20, EXPIRES)).await;
         let new = site.install(format, renewal(format, amount, starts)).await;
         (site, [old, new])
     }
 
     /// Returns the amount in the vendor's own API, or 0 if that says that the license has expired.
-    async fn served(&self, format: Format) -> u64 {
+    pub(super) async fn served(&self, format: Format) -> u64 {
         let (path, field) = match format {
             Splunk => ("/services/licenser/stacks/enterprise?output_mode=json", "/entry/0/content/quota"),
             Elastic => ("/_license", "/license/max_nodes"),
@@ -51,7 +56,7 @@ impl Site {
         body.pointer(field).and_then(Value::as_u64).filter(|_| !has_expired).unwrap_or(0)
     }
 
-    async fn has(&self, license: &Installed) -> bool {
+    pub(super) async fn has(&self, license: &Installed) -> bool {
         lines(&self.estate.get("licenses").await["items"], &["id"]).contains(&license.id)
     }
 }
@@ -93,12 +98,12 @@ async fn a_renewal_also_takes_over_if_nobody_leads_at_its_start() {
 
 #[tokio::test]
 async fn a_license_and_its_renewal_never_add_up() {
-    for format in [Elastic, Redis] {
-        let (site, [old, new]) = Site::waiting(format, 20, "2026-12-01").await;
+    for (format, rules) in [Elastic, Redis].into_iter().flat_map(|one| [(one, RULES_17), (one, NEWEST_RULES)]) {
+        let (site, [old, new]) = Site::waiting_under(rules, format, 20, "2026-12-01").await;
         site.report_levels(json!({"nodes": 1, "shards": 1})).await;
         assert_eq!(new.warnings, [""; 0]);
 
-        for (day, has_old) in [(0, true), (9, false)] {
+        for (day, has_old) in [(0, true), (9, rules != RULES_17)] {
             site.estate.at(day * DAY);
             let uses = site.estate.get("license-use").await;
             let limits = lines(&uses["items"], &["limit"]);
@@ -119,10 +124,13 @@ async fn a_smaller_or_late_renewal_warns() {
         assert!(site.attention("license_expiring", "text").await.concat().contains(drop), "{starts}");
     }
 
-    let site = Site::new().await;
-    site.install(Redis, claims(Redis, 20, "2031-12-31")).await;
-    let shorter = site.install(Redis, renewal(Redis, 20, STARTS)).await;
-    assert!(shorter.warnings.concat().contains("earlier than the one that it replaces"), "{:?}", shorter.warnings);
+    // Since rules 18, the longer license resumes.
+    for rules in [RULES_17, NEWEST_RULES] {
+        let site = Site::under(rules).await;
+        site.install(Redis, claims(Redis, 20, "2031-12-31")).await;
+        let warnings = site.install(Redis, renewal(Redis, 20, STARTS)).await.warnings.concat();
+        assert_eq!(warnings.contains("earlier than the one that it replaces"), rules == RULES_17, "{warnings}");
+    }
 }
 
 #[tokio::test]
@@ -151,6 +159,54 @@ async fn one_renewal_waits_until_a_license_outlasts_it() {
         site.install(format, claims(format, 26, LATER)).await;
         assert_eq!((site.served(format).await, site.has(&second).await), (26, false));
     }
+}
+
+#[tokio::test]
+async fn an_early_drop_is_dated_by_the_renewals_start_before_and_after_finalizing() {
+    for format in [Elastic, Redis] {
+        let site = Site::under(RULES_17).await;
+        let old = site.install(format, claims(format, 12, "2027-05-31")).await;
+        site.report_levels(json!({"nodes": 7, "shards": 7})).await;
+        let new = site.install(format, renewal(format, 8, "2026-12-02")).await;
+
+        let text = site.attention("license_expiring", "text").await.concat();
+        assert!(text.contains("gives way to") && text.contains("2026-12-02") && text.contains("12 to 8"), "{text}");
+        let listed = &site.estate.get("renewals").await["licenses"];
+        assert_eq!(lines(listed, &["id", "expires"]), [format!("{} 2026-12-02T00:00:00.000Z", old.id)]);
+        assert_eq!(listed[0]["next"]["id"], new.id);
+        let uses = site.estate.get(&format!("license-use?license={}", old.id)).await;
+        assert_eq!(uses["items"][0]["next_expiry"], "2026-12-02T00:00:00.000Z");
+        assert_eq!(site.estate.get(&format!("license-use?license={}", new.id)).await["items"], json!([]));
+
+        site.estate.ask(200, &format!("POST licenses/{}/accept-expiry", old.id), json!({})).await;
+        let responses = || async {
+            let mut all =
+                vec![json!(site.served(format).await), json!(site.attention("license_expiring", "text").await)];
+            for path in ["licenses", "license-use", "renewals", "forecast"] {
+                all.push(site.estate.get(path).await);
+            }
+            all
+        };
+        let before = responses().await;
+        site.estate.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules: NEWEST_RULES });
+        assert_eq!(site.estate.cluster.in_memory.view().state.rules, NEWEST_RULES);
+        assert_eq!(responses().await, before);
+        let shown = site.estate.get(&format!("licenses/{}", old.id)).await;
+        assert_eq!(shown["acceptance"]["expires"], "2026-12-02T00:00:00.000Z");
+    }
+}
+
+#[tokio::test]
+async fn an_accepted_expiry_does_not_hide_an_earlier_drop() {
+    let site = Site::new().await;
+    let old = site.install(Redis, claims(Redis, 12, "2027-05-31")).await;
+    site.estate.ask(200, &format!("POST licenses/{}/accept-expiry", old.id), json!({})).await;
+    site.estate.at(DAY);
+    site.install(Redis, renewal(Redis, 8, "2026-12-02")).await;
+    assert!(site.attention("license_expiring", "text").await.concat().contains("12 to 8"));
+
+    site.estate.ask(200, &format!("POST licenses/{}/accept-expiry", old.id), json!({})).await;
+    assert_eq!(site.attention("license_expiring", "text").await, [""; 0]);
 }
 
 #[tokio::test]

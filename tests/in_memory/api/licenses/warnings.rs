@@ -1,6 +1,7 @@
 //! The warnings of writes that change licenses.
 
 use quartermaster_core::domain::license::Format::{Elastic, Immuta, Native, Redis, Splunk};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_17};
 use serde_json::json;
 
 use super::{LATER, Site, TOMORROW, claims, warnings, with};
@@ -8,12 +9,15 @@ use crate::api::estate::{DAY, REST, lines};
 use crate::api::fixture::PASSWORD;
 
 #[tokio::test]
-async fn a_second_license_of_a_product_names_the_one_that_it_removes() {
+async fn a_second_license_of_a_product_names_the_one_that_it_supersedes() {
     let site = Site::new().await;
     let first = site.install(Redis, claims(Redis, 24, LATER)).await;
     site.report_levels(json!({"ram_shards": 23})).await;
     let found = site.install(Redis, claims(Redis, 4, LATER)).await.warnings;
-    assert!(found[0].contains(&format!("removes license Redis Enterprise for Acme ({})", &first.id[..8])), "{found:?}");
+    assert!(
+        found[0].contains(&format!("supersedes license Redis Enterprise for Acme ({})", &first.id[..8])),
+        "{found:?}"
+    );
     assert_eq!(found[1..], ["shards drop from 24 to 4, below the 23 in use"]);
 
     let platinum = site.install(Elastic, claims(Elastic, 12, LATER)).await;
@@ -25,20 +29,22 @@ async fn a_second_license_of_a_product_names_the_one_that_it_removes() {
 #[tokio::test]
 async fn a_replaced_license_is_always_named_and_only_a_loss_or_another_owner_is_a_warning() {
     let expires = "2028-02-10";
-    for (format, licensee) in [(Redis, "owner"), (Elastic, "issued_to")] {
+    let formats = [(Redis, "owner"), (Elastic, "issued_to")];
+    for ((format, licensee), rules) in formats.into_iter().flat_map(|one| [(one, RULES_17), (one, NEWEST_RULES)]) {
+        let replaces = if rules == RULES_17 { "removes license" } else { "supersedes license" };
         for (second, expected) in [
             (claims(format, 24, LATER), None),
             (claims(format, 30, expires), None),
             (claims(format, 4, LATER), Some("drop from 24 to 4")),
-            (claims(format, 24, "2027-01-01"), Some("earlier than the one that it replaces")),
-            (with(claims(format, 24, LATER), licensee, "Acme Labs"), Some("removes license")),
+            (claims(format, 24, "2027-01-01"), (rules == RULES_17).then_some("earlier than the one that it replaces")),
+            (with(claims(format, 24, LATER), licensee, "Acme Labs"), Some(replaces)),
         ] {
-            let site = Site::new().await;
+            let site = Site::under(rules).await;
             let first = site.install(format, claims(format, 24, expires)).await;
             let document = site.sign(format, &second);
 
             let (plain, _) = site.send("admin", "POST /api/v1/dry-run/licenses", &document).await;
-            assert!(warnings(&plain)[0].contains("removes license"), "an older client only shows warnings");
+            assert!(warnings(&plain)[0].contains(replaces), "an older client only shows warnings");
 
             for path in ["dry-run/licenses", "licenses"] {
                 let (response, body) =

@@ -11,6 +11,7 @@ pub(in crate::native) const fn standing(standing: LicenseStatus) -> LicenseState
         LicenseStatus::Expired => LicenseState::Expired,
         LicenseStatus::NotYetValid => LicenseState::NotYetValid,
         LicenseStatus::Untrusted => LicenseState::Untrusted,
+        LicenseStatus::Superseded => LicenseState::Superseded,
     }
 }
 

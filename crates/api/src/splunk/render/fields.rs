@@ -92,7 +92,9 @@ fn license_content(license: &License, state: &State) -> Content {
     let status = match license.status(state, state.now) {
         LicenseStatus::Valid => "VALID",
         // There are only two statuses, and a license that does not count must not look valid.
-        LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "EXPIRED",
+        LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted | LicenseStatus::Superseded => {
+            "EXPIRED"
+        }
     };
 
     let mut content = Content::from([

@@ -225,7 +225,7 @@ pub fn locks_out(state: &State, at: Moment) -> bool {
         match license.status(state, at) {
             LicenseStatus::Valid => return false,
             LicenseStatus::Expired => has_hard_expiry |= grant.hard_expiration,
-            LicenseStatus::NotYetValid | LicenseStatus::Untrusted => {}
+            LicenseStatus::NotYetValid | LicenseStatus::Untrusted | LicenseStatus::Superseded => {}
         }
     }
     has_hard_expiry
@@ -238,7 +238,9 @@ pub fn notices(state: &State) -> Vec<Name> {
     let texts = installed(state).map(|(_, license, grant)| match license.status(state, state.now) {
         LicenseStatus::Valid => grant.notice.clone(),
         LicenseStatus::Expired if !has_valid => grant.notice_on_expire.clone(),
-        LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => Name::default(),
+        LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted | LicenseStatus::Superseded => {
+            Name::default()
+        }
     });
     texts.filter(|notice| !notice.is_empty()).collect()
 }

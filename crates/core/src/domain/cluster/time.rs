@@ -292,6 +292,7 @@ fn rewind_queue_entries(state: &mut State, rewind: Rewind) {
 /// at installation.
 fn rewind_licenses(state: &mut State, rewind: Rewind) {
     state.licensing.deadlines.clear();
+    let redated = license::succession::redated(state, rewind.to);
     let licenses: Vec<Arc<License>> = state.licensing.licenses.values().cloned().collect();
     for license in &licenses {
         let mut license = License::clone(license);
@@ -301,7 +302,7 @@ fn rewind_licenses(state: &mut State, rewind: Rewind) {
             license.created = rewind.moment(license.created);
         }
 
-        license.installed = rewind.moment(license.installed);
+        license.installed = redated.get(&license.id).copied().unwrap_or_else(|| rewind.moment(license.installed));
         if license.ends(state) > rewind.to {
             license.expired = false;
         }

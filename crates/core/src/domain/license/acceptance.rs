@@ -13,8 +13,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::allowance::Allowance;
-use super::grants::{Grants, granted, stated};
-use super::{License, LicenseId};
+use super::grants::{Grants, effective_expiry, granted, stated};
+use super::in_force::product_of;
+use super::{License, LicenseId, succession};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range};
 use crate::domain::refusal::Refusal;
@@ -28,7 +29,7 @@ pub const MAX_ACCEPTED: u64 = 50;
 /// A person's decision that a license may expire.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acceptance {
-    /// The license's expiry.
+    /// The license's expiry. Since rules version 18, this is the start of a license that takes over before that.
     pub expires: Moment,
     /// What remains of each allowance that the license grants. Features that end are left out.
     pub remaining: Vec<Remainder>,
@@ -79,7 +80,9 @@ pub(in crate::domain) fn decide(
 
         let remaining = remainders(state, &grants, license);
         let short = short.filter(|_| state.rules.records_shortages()).and_then(|short| short.get(id)).cloned();
-        let acceptance = Acceptance { expires: license.expires, remaining, user: user.clone(), at: state.now, short };
+        let expires =
+            if state.rules.keeps_superseded_licenses() { effective_expiry(state, license) } else { license.expires };
+        let acceptance = Acceptance { expires, remaining, user: user.clone(), at: state.now, short };
         events.extend(events_of(*id, acceptance));
     }
     Ok(events)
@@ -168,7 +171,7 @@ fn merged<'a>(acceptances: impl Iterator<Item = &'a Acceptance> + Clone) -> Opti
 /// Returns a license's acceptance if it holds. `grants` are those of the installed licenses.
 #[must_use]
 pub fn of<'a>(state: &'a State, grants: &Grants<'a>, license: &'a License) -> Option<&'a Acceptance> {
-    let acceptance = state.licensing.acceptances.get(&license.id)?;
+    let acceptance = state.licensing.acceptances.get(&license.id).filter(|one| is_of_same_drop(state, license, one))?;
     let accepted: BTreeMap<[&str; 2], u64> =
         acceptance.remaining.iter().map(|one| ([one.kind.as_str(), one.name.as_str()], one.amount)).collect();
 
@@ -178,6 +181,16 @@ pub fn of<'a>(state: &'a State, grants: &Grants<'a>, license: &'a License) -> Op
         None => matches!(allowance, Allowance::Feature(_)),
     };
     (license.expired || granted(state, license).into_keys().all(is_kept)).then_some(acceptance.as_ref())
+}
+
+/// Returns false if the drop has moved since it was accepted, because another license has come or gone.
+fn is_of_same_drop(state: &State, license: &License, acceptance: &Acceptance) -> bool {
+    let can_move = state.rules.keeps_superseded_licenses() && product_of(license).is_some();
+    let Some(period) = succession::ending(state, license).filter(|_| can_move) else { return true };
+
+    // Earlier rules stored the license's own expiry, even if a renewal was to take over before it.
+    let knew_renewal = period.next.is_some_and(|next| next.installed <= acceptance.at);
+    acceptance.expires == period.expires || (acceptance.expires == license.expires && knew_renewal)
 }
 
 /// Drops the acceptance of a license that is about to be marked as expired, unless it holds.

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::allowance::{Allowance, stated_levels};
-use super::in_force::effective_expiry;
+use super::in_force::{PRODUCTS, product_of};
 use super::stack::POOLABLE_GROUP;
+use super::succession::{self, Period};
 use super::validity::{Grant, end_of, sum_at};
 use super::{License, RESET_FEATURE, Term};
 use crate::domain::state::State;
@@ -22,7 +23,13 @@ impl<'a> Grants<'a> {
     /// Collects the grants of the installed licenses, none of which counts before its installation.
     #[must_use]
     pub fn installed(state: &'a State) -> Grants<'a> {
-        Grants::new(state, state.licensing.licenses.values().map(AsRef::as_ref), License::grant)
+        let mut grants = Grants::new(state, state.licensing.licenses.values().map(AsRef::as_ref), License::grant);
+        let products = PRODUCTS.into_iter().filter(|_| state.rules.keeps_superseded_licenses());
+        for Period { license, starts, expires, .. } in products.flat_map(|product| succession::periods(state, product))
+        {
+            grants.add(license, |amount| Grant { starts, expires, amount });
+        }
+        grants
     }
 
     /// Collects the grants of these licenses, each from its signed start.
@@ -30,19 +37,24 @@ impl<'a> Grants<'a> {
         Grants::new(state, licenses, |license, amount| Grant { starts: license.starts, ..license.grant(amount) })
     }
 
+    /// Leaves out the licenses whose periods are computed, because those depend on each other.
     fn new(
         state: &'a State,
         licenses: impl Iterator<Item = &'a License>,
         grant: fn(&License, u64) -> Grant,
     ) -> Grants<'a> {
-        let mut by_allowance: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for license in licenses {
+        let mut grants = Grants { state, by_allowance: BTreeMap::new() };
+        for license in licenses.filter(|one| product_of(one).is_none() || !state.rules.keeps_superseded_licenses()) {
             let expires = effective_expiry(state, license);
-            for (allowance, amount) in granted(state, license) {
-                by_allowance.entry(allowance).or_default().push(Grant { expires, ..grant(license, amount) });
-            }
+            grants.add(license, |amount| Grant { expires, ..grant(license, amount) });
         }
-        Grants { state, by_allowance }
+        grants
+    }
+
+    fn add(&mut self, license: &'a License, grant: impl Fn(u64) -> Grant) {
+        for (allowance, amount) in granted(self.state, license) {
+            self.by_allowance.entry(allowance).or_default().push(grant(amount));
+        }
     }
 
     /// Returns the grants of one allowance.
@@ -62,6 +74,11 @@ impl<'a> Grants<'a> {
     pub fn after(&self, license: &License, allowance: Allowance<'a>) -> u64 {
         self.amount_at(allowance, end_of(effective_expiry(self.state, license)))
     }
+}
+
+/// Returns a license's expiry, or the start of the one that takes over before that.
+pub(super) fn effective_expiry(state: &State, license: &License) -> Moment {
+    succession::ending(state, license).map_or(license.expires, |period| period.expires)
 }
 
 /// Combines the grants that are valid at a time. A feature is either 0 or 1. Quotas add up only if the license group in

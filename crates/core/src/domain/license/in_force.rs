@@ -1,17 +1,17 @@
-//! Products that have a single active license, and the rules for replacing it.
+//! Products that have a single license in force, and the commands that install one.
 //!
-//! An Elasticsearch or Redis Enterprise license replaces the previous one. In all other respects (keys, validity,
-//! revocation) it is like any other license. The need for an acknowledgement is checked atomically with the
-//! installation, so the active license cannot change in between. Current use, such as the number of database shards, is
-//! summed by the node that accepts the request, because doing that here would require a scan of all slaves.
+//! Licenses of Elasticsearch or Redis Enterprise never add up, and [`succession`] computes the one that applies. In all
+//! other respects (keys, validity, revocation) they are like any other license.
 //!
-//! Since rules version 17, one renewal can *wait* beside the license in force. Its start removes that license, so the two
-//! never count together.
+//! The vendors' APIs *replace* the license in force, so that no earlier one resumes. The need for an acknowledgement is
+//! checked atomically with the installation, so the active license cannot change in between. Current use, such as the
+//! number of database shards, is summed by the node that accepts the request, because doing that here would require a scan
+//! of all slaves.
 
 use serde::{Deserialize, Serialize};
 
 use super::term::LevelLimit;
-use super::{BuiltinGrant, Format, License, LicenseStatus, Term, replacement};
+use super::{BuiltinGrant, Format, License, Term, replacement, succession, takeover};
 use crate::codec::sha256::sha256;
 use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::event::Event;
@@ -93,8 +93,10 @@ const BASIC: &str = "basic";
 /// The types that a trial may be of.
 pub const TRIAL_KINDS: [&str; 4] = ["enterprise", "gold", "platinum", "trial"];
 
-/// Returns the license's product if that product allows only one license at a time, or `None` for licenses that can be
-/// installed side by side.
+/// The products that have a single license in force.
+pub const PRODUCTS: [Format; 2] = [Format::Elastic, Format::Redis];
+
+/// Returns the license's product if that has a single license in force, or `None` for licenses that add up.
 #[must_use]
 pub fn product_of(license: &License) -> Option<Format> {
     match license.format {
@@ -117,10 +119,10 @@ pub fn vendor_of(license: &License) -> Option<Format> {
     }
 }
 
-/// Returns true for the free license that every cluster starts with, and that returns when its replacement is removed.
+/// Returns true for the free license that every cluster starts with, and that applies if no other has begun.
 #[must_use]
 pub fn is_fallback(license: &License) -> bool {
-    license.id == BuiltinGrant::ElasticBasic.id()
+    license.format == Format::Builtin && license.id == BuiltinGrant::ElasticBasic.id()
 }
 
 /// Returns the license in force that has an edition, and a mode that ranks it by its features.
@@ -135,12 +137,20 @@ pub fn edition(state: &State) -> Option<(&License, Mode)> {
 /// Returns a product's active license, even if it has expired.
 #[must_use]
 pub fn in_force(state: &State, product: Format) -> Option<&License> {
-    // Two have begun only between a renewal's start and the event that follows it.
-    let begun = of_product(state, product).filter(|license| !is_waiting(state, license));
-    begun.max_by_key(|license| (license.is_trusted(state), license.starts))
+    if state.rules.keeps_superseded_licenses() {
+        succession::in_force_at(state, product, state.now)
+    } else {
+        takeover::in_force(state, product)
+    }
 }
 
-fn of_product(state: &State, product: Format) -> impl Iterator<Item = &License> {
+/// Returns true for a license of such a product that is not the one in force.
+#[must_use]
+pub fn is_out_of_force(state: &State, license: &License) -> bool {
+    product_of(license).is_some_and(|product| in_force(state, product).is_none_or(|current| current.id != license.id))
+}
+
+pub(super) fn of_product(state: &State, product: Format) -> impl Iterator<Item = &License> {
     state.licensing.licenses.values().map(AsRef::as_ref).filter(move |license| product_of(license) == Some(product))
 }
 
@@ -151,30 +161,6 @@ pub fn is_waiting(state: &State, license: &License) -> bool {
     product_of(license).is_some() && license.starts > license.installed.max(state.now)
 }
 
-fn waiting(state: &State, product: Format) -> Option<&License> {
-    of_product(state, product).find(|license| is_waiting(state, license))
-}
-
-/// Returns the renewal that will take over from a license.
-#[must_use]
-pub fn renewal_of<'a>(state: &'a State, license: &License) -> Option<&'a License> {
-    waiting(state, product_of(license)?).filter(|renewal| renewal.id != license.id && renewal.is_trusted(state))
-}
-
-/// Returns a license's expiry, or the start of the renewal that takes over before that.
-#[must_use]
-pub fn effective_expiry(state: &State, license: &License) -> Moment {
-    renewal_of(state, license).map_or(license.expires, |renewal| renewal.starts.min(license.expires))
-}
-
-/// Returns the event that leaves one license in force at a renewal's start. A renewal whose key is distrusted gives way to
-/// a license that is still valid.
-pub(super) fn take_over(state: &State, renewal: &License) -> Option<Event> {
-    let old = of_product(state, product_of(renewal)?).find(|old| old.id != renewal.id)?;
-    let keeps_old = !renewal.is_trusted(state) && old.status(state, renewal.starts) == LicenseStatus::Valid;
-    Some(Event::LicenseRemoved { license: if keeps_old { renewal.id } else { old.id } })
-}
-
 /// Returns true if the trial is still available. It can be started once in a cluster.
 #[must_use]
 pub fn is_trial_available(state: &State) -> bool {
@@ -183,18 +169,33 @@ pub fn is_trial_available(state: &State) -> bool {
 
 /// Installs a license in place of the one in force.
 pub(in crate::domain) fn replace(state: &State, request: &ReplaceLicense) -> Result<Vec<Event>, Refusal> {
+    if !is_out_of_force(state, &request.license) {
+        check_not_repeated(state, &request.license)?;
+    }
+
     let license = super::checked(state, &request.license)?;
     match product_of(&license) {
         Some(Format::Elastic) => check_signed(state, &license, request.acknowledged)?,
         Some(_) | None => {
             check_time(state, &license)?;
             // Installing the same license again changes nothing, whatever is in use.
-            if !state.licensing.licenses.contains_key(&license.id) {
+            let is_installed = state.licensing.licenses.contains_key(&license.id);
+            if !is_installed || succession::superseded_by(state, &license, state.now).is_some() {
                 check_in_use(&license, &request.in_use)?;
             }
         }
     }
-    install(state, license)
+    install_alone(state, license)
+}
+
+/// Refuses a license that is installed and has not expired. This precedes the check of its revision, because a higher one
+/// may have begun beside it.
+pub(super) fn check_not_repeated(state: &State, license: &License) -> Result<(), Refusal> {
+    let installed = state.licensing.licenses.get(&license.id).filter(|_| state.rules.keeps_superseded_licenses());
+    if installed.is_some_and(|installed| installed.is_trusted(state) && installed.expires > state.now) {
+        return Err(Refusal::LicenseExists { license: license.id });
+    }
+    Ok(())
 }
 
 /// Checks that the license is valid now, because it takes effect immediately.
@@ -205,8 +206,31 @@ pub(in crate::domain) fn check_time(state: &State, license: &License) -> Result<
     super::check_not_expired(state, license)
 }
 
-/// Installs a checked license in place of the one in force, or of the waiting renewal if it has not begun either.
-pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<Event>, Refusal> {
+/// Installs a checked license that has begun, and removes the product's others that have. Basic stays, because it applies
+/// only without them.
+fn install_alone(state: &State, license: License) -> Result<Vec<Event>, Refusal> {
+    let Some(product) = product_of(&license).filter(|_| state.rules.keeps_superseded_licenses()) else {
+        return install(state, license);
+    };
+
+    let mut replaced: Vec<&License> = of_product(state, product).collect();
+    replaced.retain(|old| {
+        let has_begun = old.starts <= state.now && !is_fallback(old);
+        has_begun || old.id == license.id || succession::covers(&license, old, state.now)
+    });
+
+    // The license itself is among them if it was superseded, or is signed again.
+    let mut events = removals(&replaced);
+    if state.licensing.licenses.contains_key(&license.id) {
+        events.push(Event::LicenseInstalled { license: Box::new(license) });
+    } else {
+        events.extend(super::add(state, license, replaced.len())?);
+    }
+    Ok(events)
+}
+
+/// Installs a checked license, and removes those that it makes useless.
+pub(in crate::domain) fn install(state: &State, mut license: License) -> Result<Vec<Event>, Refusal> {
     if replacement::is_signed_again(state, &license) {
         return replacement::decide(state, &license, &[license.id]);
     }
@@ -214,21 +238,25 @@ pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<
         return Err(Refusal::LicenseExists { license: license.id });
     }
 
-    let product = product_of(&license);
-    let renewal = product.and_then(|product| waiting(state, product));
-    let replaced = if is_waiting(state, &license) {
-        [None, renewal]
-    } else {
-        // The free license never expires, but is no reason to give up a paid renewal.
-        let outlasts = |renewal: &&License| license.key.is_some() && license.expires >= renewal.expires;
-        [product.and_then(|product| in_force(state, product)), renewal.filter(outlasts)]
+    let replaced = match product_of(&license) {
+        None => Vec::new(),
+        Some(product) if !state.rules.keeps_superseded_licenses() => takeover::replaced(state, product, &license),
+        Some(product) => {
+            license.installed = succession::installation_time(state, product);
+            let is_useless = |old: &&License| {
+                succession::covers(&license, old, state.now) || succession::revises(&license, old, state.now)
+            };
+            of_product(state, product).filter(is_useless).collect()
+        }
     };
 
-    let mut events: Vec<Event> =
-        replaced.iter().flatten().map(|old| Event::LicenseRemoved { license: old.id }).collect();
-    let leaving = events.len();
-    events.extend(super::add(state, license, leaving)?);
+    let mut events = removals(&replaced);
+    events.extend(super::add(state, license, replaced.len())?);
     Ok(events)
+}
+
+fn removals(licenses: &[&License]) -> Vec<Event> {
+    licenses.iter().map(|license| Event::LicenseRemoved { license: license.id }).collect()
 }
 
 /// Checks that a signed Elasticsearch license may replace the one in force. The caller must acknowledge a license that
@@ -279,7 +307,7 @@ fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
     }
 }
 
-/// Installs a built-in license in place of the license in force.
+/// Installs a built-in license, which takes effect at once. A paid license resumes after a trial, but not after basic.
 pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Vec<Event>, Refusal> {
     let before = in_force(state, Format::Elastic);
     let needs_acknowledgement = |to: &Name| {
@@ -295,7 +323,7 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
             if before.is_some_and(|before| is_downgrade(&before.kind, BASIC)) && !request.acknowledged {
                 return Err(needs_acknowledgement(&BASIC.into()));
             }
-            install(state, granted(state, request.grant, BASIC))
+            install_alone(state, granted(state, request.grant, BASIC))
         }
         BuiltinGrant::ElasticTrial => {
             let kind = TRIAL_KINDS.into_iter().find(|kind| request.kind.eq_ignore_ascii_case(kind));
@@ -320,8 +348,12 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
 /// falls back to its free license.
 pub(in crate::domain) fn fall_back(state: &State, removed: &License) -> Option<Event> {
     let basic = BuiltinGrant::ElasticBasic;
-    let falls_back =
-        product_of(removed) == Some(Format::Elastic) && removed.id != basic.id() && !is_waiting(state, removed);
+    let is_needed = if state.rules.keeps_superseded_licenses() {
+        !is_out_of_force(state, removed) && !state.licensing.licenses.contains_key(&basic.id())
+    } else {
+        removed.id != basic.id() && !is_waiting(state, removed)
+    };
+    let falls_back = product_of(removed) == Some(Format::Elastic) && is_needed;
     falls_back.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
 }
 

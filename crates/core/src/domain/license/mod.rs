@@ -27,6 +27,8 @@ pub(super) mod replacement;
 pub mod revocation;
 pub mod stack;
 pub mod state;
+pub mod succession;
+mod takeover;
 pub mod term;
 pub mod validity;
 pub mod warning;
@@ -213,6 +215,8 @@ pub enum LicenseStatus {
     NotYetValid,
     /// The signing key is no longer trusted.
     Untrusted,
+    /// Another license of its product is in force instead. Since rules version 18.
+    Superseded,
 }
 
 /// Maximum number of installed licenses. Recomputing a stack visits all of them.
@@ -276,6 +280,13 @@ impl License {
     /// Returns the license's status at this time.
     #[must_use]
     pub fn status(&self, state: &State, at: Moment) -> LicenseStatus {
+        let status = self.own_status(state, at);
+        let is_superseded = status != LicenseStatus::Expired && succession::superseded_by(state, self, at).is_some();
+        if is_superseded { LicenseStatus::Superseded } else { status }
+    }
+
+    /// Returns the status that the license would have without any others.
+    fn own_status(&self, state: &State, at: Moment) -> LicenseStatus {
         if self.ends(state) <= at && self.expires != NEVER {
             LicenseStatus::Expired
         } else if !self.is_trusted(state) {
@@ -288,10 +299,13 @@ impl License {
     }
 }
 
-/// Installs a license whose signature the accepting node has verified, if its key is still trusted. If the product
-/// allows only one license at a time, the active one is replaced. This command does not require acknowledging lost
-/// features.
+/// Installs a license whose signature the accepting node has verified, if its key is still trusted. This command does not
+/// require acknowledging lost features.
 pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Refusal> {
+    if in_force::product_of(license).is_some() {
+        in_force::check_not_repeated(state, license)?;
+    }
+
     let license = checked(state, license)?;
     if in_force::product_of(&license).is_some() {
         if !state.rules.renews_in_advance() {
@@ -547,7 +561,9 @@ pub(super) fn due(state: &State, due_by: Moment, now: Moment) -> Option<Vec<Even
     if license.status(state, now) == LicenseStatus::Valid {
         events.extend(consequences(state, license));
     }
-    events.extend(in_force::take_over(state, license));
+    if !state.rules.keeps_superseded_licenses() {
+        events.extend(takeover::take_over(state, license));
+    }
     Some(events)
 }
 

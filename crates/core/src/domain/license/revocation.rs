@@ -55,7 +55,6 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
 
 /// Returns the installed licenses that this one supersedes.
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
-    let revisions: Vec<_> = issues(license).collect();
     let own_series = if state.rules.has_extended_licenses() && license.is_numbered() { license.series() } else { None };
 
     let is_superseded = |other: &License| {
@@ -64,11 +63,15 @@ pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> 
         if own_series.is_some() {
             return other.id != license.id && other.issue == license.issue && other.series() == own_series;
         }
-        issues(other).any(|(old_series, old_number)| {
-            revisions.iter().any(|(series, number)| *series == old_series && old_number < *number)
-        })
+        is_lower_revision(other, license)
     };
     state.licensing.licenses.values().map(AsRef::as_ref).filter(|other| is_superseded(other)).collect()
+}
+
+/// Returns true if `old` has a lower number than `new` in one of its series.
+pub(super) fn is_lower_revision(old: &License, new: &License) -> bool {
+    issues(old)
+        .any(|(old_series, old_number)| issues(new).any(|(series, number)| series == old_series && old_number < number))
 }
 
 /// Revokes a license permanently, whether or not it is installed. With `series`, the license must be installed, and all

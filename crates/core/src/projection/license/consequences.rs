@@ -14,7 +14,8 @@ use super::licensed_use::{self, Grantors, LicensedUse, main_allowances, valid_li
 use super::name::{display_name, name_and_id};
 use crate::domain::account::license::{self as accounts, locks_out};
 use crate::domain::license::allowance::Allowance;
-use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of, renewal_of};
+use crate::domain::license::in_force::{PRODUCTS, edition, in_force, is_fallback, product_of};
+use crate::domain::license::succession::ending;
 use crate::domain::license::validity::end_of;
 use crate::domain::license::{Format, License, LicenseStatus, RESET_FEATURE};
 use crate::domain::name::{Name, Set};
@@ -31,6 +32,10 @@ pub enum Consequence<'a> {
     Removed(&'a License),
     /// Such a license is removed, and its terms do not allow adding it again.
     RemovedForGood(&'a License),
+    /// A valid license stays installed, but a new one is in force instead.
+    Superseded(&'a License),
+    /// The license in force is gone, and this one, which nobody has added, applies instead.
+    Resumed { license: &'a License, is_valid: bool },
     /// A license that has not expired loses the trust in its key.
     Untrusted(&'a License),
     /// This new license expires before one that it replaces.
@@ -71,6 +76,7 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> 
         all.push(Consequence::Lockout);
     }
     all.extend(changes.iter().filter_map(|change| lost_license(before, change)));
+    all.extend(PRODUCTS.into_iter().filter_map(|product| succession(before, after, product)));
     all.extend(earlier_expiries(before, after));
     all.extend(overlaps(before, after));
     all.extend(lower_edition(before, after));
@@ -113,9 +119,26 @@ fn lost_license<'a>(before: &'a State, change: &Change<'a>) -> Option<Consequenc
     }
 }
 
+/// Returns the change of a product's license in force, unless a new license simply replaces it.
+fn succession<'a>(before: &'a State, after: &'a State, product: Format) -> Option<Consequence<'a>> {
+    let (old, new) = in_force(before, product).zip(in_force(after, product))?;
+    if old.id == new.id || is_fallback(old) {
+        return None;
+    }
+
+    if is_fallback(new) || before.licensing.licenses.contains_key(&new.id) {
+        return Some(Consequence::Resumed { license: new, is_valid: has_value(after, new) });
+    }
+    let is_kept = after.licensing.licenses.contains_key(&old.id);
+    (is_kept && has_value(before, old)).then_some(Consequence::Superseded(old))
+}
+
 fn earlier_expiries<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
+    // Before rules 18, a renewal removes the license from which it takes over.
     let renewed = after.licensing.licenses.values().map(AsRef::as_ref).filter(|old| {
-        renewal_of(after, old).is_some_and(|renewal| !before.licensing.licenses.contains_key(&renewal.id))
+        let is_new = |renewal: &License| !before.licensing.licenses.contains_key(&renewal.id);
+        !after.rules.keeps_superseded_licenses()
+            && ending(after, old).and_then(|period| period.next).is_some_and(is_new)
     });
     let replaced =
         changes::only_in(before, after).chain(renewed).filter(|old| has_value(before, old) && !is_fallback(old));
@@ -152,7 +175,11 @@ fn overlaps<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
 
 /// Returns true if a license is valid, or will be.
 fn has_value(state: &State, license: &License) -> bool {
-    matches!(license.status(state, state.now), LicenseStatus::Valid | LicenseStatus::NotYetValid)
+    match license.status(state, state.now) {
+        LicenseStatus::Valid | LicenseStatus::NotYetValid => true,
+        LicenseStatus::Superseded => ending(state, license).is_some(),
+        LicenseStatus::Expired | LicenseStatus::Untrusted => false,
+    }
 }
 
 /// Returns true if the issuer's own id is the same, whoever has signed the licenses.
@@ -268,11 +295,15 @@ impl fmt::Display for Consequence<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Consequence::Lockout => write!(f, "an installed license has a hard expiry, so {LOCKOUT}"),
-            Consequence::Removed(license) if product_of(license).is_some() => write!(
+            Consequence::Superseded(license) => write!(
                 f,
-                "this change removes license {}, because that product has only one license at a time",
+                "this change supersedes license {}, because that product has only one license in force",
                 name_and_id(license)
             ),
+            Consequence::Resumed { license, is_valid } => {
+                let caveat = if *is_valid { "" } else { ", but is not valid" };
+                write!(f, "license {} applies instead{caveat}", name_and_id(license))
+            }
             Consequence::Removed(license) => write!(f, "this change removes license {}", name_and_id(license)),
             Consequence::RemovedForGood(license) => {
                 write!(f, "license {} can never be added again, because it has hardDelete", name_and_id(license))

@@ -8,6 +8,9 @@
 //! A renewal that starts a month early looks exactly like a further purchase, so the end of that overlap is a loss too.
 //! Every loss *warns* until somebody [accepts](acceptance) it, and again if the [use](super::recent_use) outgrows what
 //! remains.
+//!
+//! Licenses of Elasticsearch and Redis Enterprise never overlap. If one gives way to another before it expires, that time
+//! counts as its expiry.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,8 +24,9 @@ use crate::domain::license::License;
 use crate::domain::license::acceptance::{self, Acceptance, Short};
 use crate::domain::license::allowance::Allowance;
 use crate::domain::license::grants::{Grants, granted, total};
-use crate::domain::license::in_force::{effective_expiry, renewal_of};
+use crate::domain::license::in_force::{is_fallback, product_of};
 use crate::domain::license::predecessor::MAX_OVERLAP_MS;
+use crate::domain::license::succession::{self, Period};
 use crate::domain::license::validity::end_of;
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
@@ -38,16 +42,35 @@ pub const MAX_NAMED_FEATURES: usize = 5;
 pub(in crate::projection) const LOCKOUT: &str = "all accounts except administrators and those bound to a slave are locked out of every \
                                   API, which stops their jobs and reports";
 
+/// Returns the period whose end is a license's expiry, or `None` if nothing ends with it. Basic's limits are no purchase,
+/// so they are not lost when a license follows it.
+#[must_use]
+pub fn ending<'a>(state: &'a State, license: &'a License) -> Option<Period<'a>> {
+    succession::ending(state, license).filter(|period| period.expires != NEVER && !is_fallback(license))
+}
+
+/// Returns the time at which a license expires or gives way to another, or [`NEVER`] if nothing ends with it.
+#[must_use]
+pub fn expiry(state: &State, license: &License) -> Moment {
+    ending(state, license).map_or(NEVER, |period| period.expires)
+}
+
+/// Returns true if a license's [expiry] has passed.
+#[must_use]
+pub fn has_ended(state: &State, license: &License) -> bool {
+    end_of(expiry(state, license)) <= state.now
+}
+
 /// Returns the time from which a license's expiry causes a message.
 #[must_use]
-pub const fn notice_start(license: &License) -> Moment {
-    license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
+pub fn notice_start(state: &State, license: &License) -> Moment {
+    expiry(state, license).minus_ms(EXPIRY_DAYS * DAY_MS)
 }
 
 /// Returns true during a license's last [`EXPIRY_DAYS`] days.
 #[must_use]
 pub fn is_ending(state: &State, license: &License) -> bool {
-    (notice_start(license)..license.ends(state)).contains(&state.now)
+    notice_start(state, license) <= state.now && !has_ended(state, license)
 }
 
 /// Returns true if a license's expiry is no longer recent.
@@ -139,26 +162,18 @@ impl<'a> Coverage<'a> {
     /// losses that have not been made up since.
     #[must_use]
     pub fn losses(&self, license: &'a License) -> Vec<Loss<'a>> {
-        if license.expires == NEVER {
-            return Vec::new();
-        }
+        let Some(period) = ending(self.state, license) else { return Vec::new() };
+        let ends = end_of(period.expires);
 
-        let ends = end_of(effective_expiry(self.state, license));
-        // A renewal may limit resource units instead of nodes, for example, which takes no nodes away.
-        let renewal = renewal_of(self.state, license).filter(|renewal| renewal.starts <= ends);
-        let limited = renewal.map(|renewal| granted(self.state, renewal));
-        let is_lifted = |allowance: &Allowance<'a>| {
-            matches!(allowance, Allowance::Level(_)) && limited.as_ref().is_some_and(|all| !all.contains_key(allowance))
-        };
-
-        let allowances = granted(self.state, license).into_keys().filter(|allowance| !is_lifted(allowance));
+        let allowances = granted(self.state, license).into_keys();
+        let allowances = allowances.filter(|allowance| !period.lifts(self.state, *allowance));
         let losses = allowances.filter_map(|allowance| {
             let before = self.grants.amount_at(allowance, ends.minus_ms(1));
             let after = self.grants.amount_at(allowance, ends);
             // A drop is no longer a loss once a later license has restored the earlier amount.
             let remaining = if after < before { after.max(self.highest_since(allowance, ends)) } else { after };
-            let is_lost = remaining < before && remaining < self.before_overlap(license, allowance);
-            is_lost.then_some(Loss { allowance, before, after })
+            let ends_overlap = || product_of(license).is_none() && remaining >= self.before_overlap(license, allowance);
+            (remaining < before && !ends_overlap()).then_some(Loss { allowance, before, after })
         });
 
         let (features, mut losses): (Vec<_>, Vec<_>) =
@@ -218,7 +233,7 @@ impl<'a> Coverage<'a> {
 
     /// Returns the amount that was bought for the last time at which a license's renewal cannot have begun.
     fn before_overlap(&self, license: &License, allowance: Allowance<'a>) -> u64 {
-        let ends = end_of(effective_expiry(self.state, license));
+        let ends = end_of(license.expires);
         // A removed license that outlasted this one is missing from what remains, so it must not count here either.
         let earlier = self.predecessors.of(allowance).iter().filter(|grant| end_of(grant.expires) <= ends);
         let grants: Vec<_> = self.signed.of(allowance).iter().chain(earlier).copied().collect();

@@ -11,7 +11,7 @@ use quartermaster_types::quantity::{of_accounts, of_level, used_of};
 use crate::domain::account::license as accounts;
 use crate::domain::job::limits::audited;
 use crate::domain::license::allowance::{Allowance, stated_levels};
-use crate::domain::license::in_force::{feature_of, is_fallback, is_waiting, vendor_of};
+use crate::domain::license::in_force::{feature_of, is_fallback, is_out_of_force, vendor_of};
 use crate::domain::license::{License, LicenseStatus, Term, format_name};
 use crate::domain::state::State;
 use crate::domain::usage;
@@ -48,7 +48,7 @@ pub fn all(state: &State) -> impl Iterator<Item = LicensedUse<'_>> {
 
     // The order of licenses is that of their hashes, so it would change with every renewal.
     let mut licenses: Vec<&License> = state.licensing.licenses.values().map(AsRef::as_ref).collect();
-    licenses.retain(|license| !is_waiting(state, license));
+    licenses.retain(|license| !is_out_of_force(state, license));
     licenses.sort_by_key(|license| license.format);
     quotas.chain(levels(state, &licenses)).chain(account_use(state)).chain(seat_limits(state))
 }
@@ -103,13 +103,15 @@ impl<'a> LicensedUse<'a> {
     }
 }
 
-/// The installed licenses that have a term for each allowance, whether or not they are valid.
+/// The installed licenses that have a term for each allowance, whether or not they are valid. Of a product with a single
+/// license in force, only that one counts.
 pub struct Grantors<'a>(BTreeMap<Allowance<'a>, Vec<&'a License>>);
 
 impl<'a> Grantors<'a> {
     #[must_use]
     pub fn new(state: &'a State) -> Grantors<'a> {
         let mut licenses: Vec<&License> = state.licensing.licenses.values().map(AsRef::as_ref).collect();
+        licenses.retain(|license| !is_out_of_force(state, license));
         licenses.sort_by_cached_key(|license| license.status(state, state.now));
 
         let mut by_allowance: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -73,7 +73,7 @@ impl<'a> RecentUse<'a> {
         let Loss { allowance, after, .. } = loss;
         let did_fit =
             acceptance.short.as_ref().is_some_and(|short| !short.contains(&allowance.labels().map(Name::from)));
-        if !did_fit && acceptance.at >= notice_start(license) {
+        if !did_fit && acceptance.at >= notice_start(self.state, license) {
             return None;
         }
 

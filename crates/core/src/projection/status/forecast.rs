@@ -22,7 +22,7 @@ use crate::domain::pool::{self, Pool};
 use crate::domain::seat::available;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
-use crate::projection::license::expiry::Coverage;
+use crate::projection::license::expiry::{Coverage, expiry};
 use crate::projection::seat::{IdleSeats, idle_seats};
 use crate::projection::select::fullness;
 use crate::projection::usage::UsageHistory;
@@ -356,5 +356,5 @@ fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
     let unexpired =
         state.licensing.licenses.values().filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
     let ending = unexpired.filter(move |license| !coverage.warned_losses(license).is_empty());
-    ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(license) })
+    ending.map(|license| Item { at: expiry(state, license), name: &license.label, basis: Basis::License(license) })
 }

@@ -112,11 +112,15 @@ fn amounts(state: &State) -> BTreeMap<String, u64> {
 
 fn reported(before: &State, after: &State) -> BTreeMap<String, (u64, u64)> {
     let losses = between(before, after).into_iter().flat_map(|consequence| match consequence {
-        Consequence::Removed(old) | Consequence::Untrusted(old) => vec![(format!("license {}", old.label), (1, 0))],
+        // A license that was to resume is a loss too, but not one of today.
+        Consequence::Removed(old) if old.status(before, before.now) == LicenseStatus::Superseded => Vec::new(),
+        Consequence::Removed(old) | Consequence::Superseded(old) | Consequence::Untrusted(old) => {
+            vec![(format!("license {}", old.label), (1, 0))]
+        }
         Consequence::Limit { loss, .. } => vec![(loss.allowance.labels().join(" "), (loss.before, loss.after))],
         Consequence::Features(names) => names.iter().map(|name| (format!("feature {name}"), (1, 0))).collect(),
         Consequence::Pool { name, before, after } => vec![(format!("pool {name}"), (before, after))],
-        Consequence::Overallocated { .. } | Consequence::Unlisted(None) => Vec::new(),
+        Consequence::Overallocated { .. } | Consequence::Unlisted(None) | Consequence::Resumed { .. } => Vec::new(),
         other => panic!("unexpected consequence: {other}"),
     });
     losses.collect()

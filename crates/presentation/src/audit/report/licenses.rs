@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::{License, LicenseId, LicenseStatus, Term};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
@@ -44,16 +45,18 @@ impl Licenses {
     pub(super) fn after(&mut self, state: &State, record: &Record) {
         for event in record.outcome.events().iter() {
             match event {
-                Event::LicenseInstalled { license } => self.update(state, license.id, state.now),
+                Event::LicenseInstalled { license } => self.change(state, license.id, state.now),
                 // Use the license's own start time. After an outage, this event may come so late that the license has
                 // already expired, and it would get no span at all.
                 Event::LicenseStarted { license } => {
                     let starts = state.licensing.licenses.get(license).map_or(state.now, |license| license.starts);
-                    self.update(state, *license, starts);
+                    self.change(state, *license, starts);
                 }
-                Event::LicenseRemoved { license } | Event::LicenseExpired { license } => {
-                    self.update(state, *license, state.now);
+                Event::LicenseExpired { license } => {
+                    let ended = state.licensing.licenses.get(license).map_or(state.now, |license| license.ends(state));
+                    self.change(state, *license, ended);
                 }
+                Event::LicenseRemoved { license } => self.change(state, *license, state.now),
                 Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } | Event::TimeSet { .. } => {
                     let was_time_set_back = state.now < record.at;
                     if was_time_set_back {
@@ -83,6 +86,14 @@ impl Licenses {
         }
     }
 
+    /// Updates a license, and those that it may supersede or let resume.
+    fn change(&mut self, state: &State, id: LicenseId, now: Moment) {
+        self.update(state, id, now);
+        for other in state.licensing.licenses.values().filter(|other| product_of(other).is_some()) {
+            self.update(state, other.id, now);
+        }
+    }
+
     /// Opens or closes a license's period, according to its status at `now`.
     fn update(&mut self, state: &State, id: LicenseId, now: Moment) {
         let mut day = day_of(&state.calendar, now);
@@ -99,6 +110,7 @@ impl Licenses {
                 (license.expires, "expired")
             }
             Some((_, LicenseStatus::Untrusted)) => (now, "key_distrusted"),
+            Some((_, LicenseStatus::Superseded)) => (now, "superseded"),
             Some((_, LicenseStatus::NotYetValid)) => (now, "time_set"),
             None if state.licensing.revoked.contains(&id) => (now, "revoked"),
             None => (now, "removed"),

@@ -7,7 +7,7 @@ use quartermaster_core::domain::license::allowance::Allowance;
 use quartermaster_core::domain::license::warning::is_near_violation;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::license::expiry::{ends_in_lockout, lapsed_account_license};
+use quartermaster_core::projection::license::expiry::{ends_in_lockout, expiry, lapsed_account_license};
 use quartermaster_core::projection::status::messages::{Cause, current_causes, old_expiries};
 use quartermaster_presentation::convert;
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
@@ -53,9 +53,9 @@ fn fact(state: &State, cause: &Cause<'_>) -> Option<Fact> {
         }
         Cause::Violating { pool, .. } => Fact::new(kinds::POOL_VIOLATED_SLAVE_COUNT, Topic::Pool).about(&pool.name),
         Cause::GateClosed(pool) => Fact::new(kinds::POOL_GATE_CLOSED, Topic::Pool).about(&pool.name),
-        Cause::Expiring(license, ..) => {
-            Fact::new(kinds::LICENSE_EXPIRING, Topic::License).about(&hex::encode(license.id)).due(license.expires)
-        }
+        Cause::Expiring(license, ..) => Fact::new(kinds::LICENSE_EXPIRING, Topic::License)
+            .about(&hex::encode(license.id))
+            .due(expiry(state, license)),
         Cause::Expired(license, _) => Fact::new(kinds::LICENSE_EXPIRED, Topic::License).about(&hex::encode(license.id)),
         Cause::Exceeded(_) => Fact::new(kinds::LIMIT_EXCEEDED, Topic::License),
         Cause::Orphan(slave) => Fact::new(kinds::ORPHAN_SLAVE, Topic::Slave).about(slave),

@@ -19,7 +19,7 @@ mod volume;
 
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
-use quartermaster_core::domain::license::{Format, LicenseStatus};
+use quartermaster_core::domain::license::{Format, License, LicenseStatus};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::status::forecast;
@@ -134,8 +134,11 @@ fn backup_schedule<'a>(cx: &Context, state: &'a State) -> Option<Schedule<'a>> {
 /// Returns a warning if the only valid licenses are built-in ones, and none of them belongs to the active license
 /// group.
 fn no_license(state: &State) -> Option<Finding<'_>> {
-    let mut valid =
-        state.licensing.licenses.values().filter(|license| license.status(state, state.now) == LicenseStatus::Valid);
+    // A trial may supersede a paid license.
+    let is_valid = |license: &License| {
+        matches!(license.status(state, state.now), LicenseStatus::Valid | LicenseStatus::Superseded)
+    };
+    let mut valid = state.licensing.licenses.values().filter(|license| is_valid(license));
     let is_active = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
     let has_license =
         valid.any(|license| license.format != Format::Builtin || license.meters().any(|meter| is_active(&meter.group)));

@@ -9,14 +9,15 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::NEVER;
-use quartermaster_core::projection::license::expiry::{Coverage, ends_in_lockout};
+use quartermaster_core::projection::license::expiry::{Coverage, ending, ends_in_lockout, expiry};
 use quartermaster_core::projection::license::name::name_and_id;
+use quartermaster_presentation::convert;
 use quartermaster_presentation::losses::drop_digest;
 
 use super::acceptance_notes::offer;
 use super::{Call, Result, bad_body, done, list, parse_ids};
 use crate::native::handlers::accounting::renewal::licenses::with_recent_use;
-use crate::native::schema::ExpiringLicense;
+use crate::native::schema::{Acceptance, ExpiringLicense};
 
 /// Maximum number of other licenses that a response names. Accepting those names the next ones.
 const MAX_NEIGHBORS: usize = 4;
@@ -53,8 +54,9 @@ pub(in crate::native) async fn accept(call: &mut Call) -> Result {
 fn command(call: &Call, ids: Vec<LicenseId>) -> Result<Command> {
     let state = &call.view().state;
     let licenses = installed(state, &ids);
-    if let Some(license) = licenses.iter().find(|license| license.expires == NEVER) {
-        return Err(bad_body(format!("license {} never expires", name_and_id(license))));
+    if let Some(license) = licenses.iter().find(|license| ending(state, license).is_none()) {
+        let reason = if license.expires == NEVER { "never expires" } else { "is superseded, so nothing ends with it" };
+        return Err(bad_body(format!("license {} {reason}", name_and_id(license))));
     }
     if let Some((shown, license)) = call.head.param("shown").zip(licenses.first())
         && shown != drop_digest(&with_recent_use(call.view(), &licenses))
@@ -65,6 +67,15 @@ fn command(call: &Call, ids: Vec<LicenseId>) -> Result<Command> {
     let coverage = Coverage::new(state);
     let short = licenses.iter().map(|license| (license.id, coverage.short(license))).collect();
     Ok(Command::AcceptExpiry { short: Some(short), licenses: ids, undo: false })
+}
+
+/// Returns a license's acceptance if it holds. It has the date of the drop, which rules before 18 did not store.
+pub(in crate::native) fn shown<'a>(state: &State, coverage: &Coverage<'a>, license: &'a License) -> Option<Acceptance> {
+    let acceptance = coverage.acceptance(license)?;
+    Some(Acceptance {
+        expires: expiry(state, license).min(acceptance.expires).into(),
+        ..convert::acceptance(acceptance)
+    })
 }
 
 fn installed<'a>(state: &'a State, ids: &[LicenseId]) -> Vec<&'a License> {

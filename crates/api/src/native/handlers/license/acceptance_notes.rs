@@ -8,7 +8,7 @@ use quartermaster_core::domain::license::grants::{granted, stated};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
 use quartermaster_core::projection::license::changes::only_in;
-use quartermaster_core::projection::license::expiry::{Coverage, ends_in_lockout, is_ending};
+use quartermaster_core::projection::license::expiry::{Coverage, ends_in_lockout, expiry, is_ending};
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::convert;
 use quartermaster_presentation::health::ACCEPT_EXPIRY;
@@ -40,7 +40,7 @@ pub(super) fn inheritances(before: &State, after: &State) -> Vec<String> {
             Some(_) => {
                 "keeps the acceptance of the expiry, but that does not hold, because too little would remain".to_owned()
             }
-            None if old.expires == new.expires => {
+            None if before.licensing.acceptances[&old.id].expires == new.expires => {
                 "does not keep the acceptance of the expiry, because it grants more than was accepted".to_owned()
             }
             None => "does not keep the acceptance of the old expiry, which was at another time".to_owned(),
@@ -66,6 +66,8 @@ pub(super) fn open_expiries(before: &State, after: &State, shows_amounts: bool) 
     open.retain(|license| {
         before.licensing.licenses.contains_key(&license.id)
             && is_ending(after, license)
+            // The warnings already date a drop that a new license brings forward.
+            && expiry(after, license) == license.expires
             && coverage.warned_losses(license).iter().any(|loss| added.contains_key(&loss.allowance))
             && !ends_in_lockout(after, license)
     });

@@ -12,15 +12,16 @@ use hyper::StatusCode;
 use quartermaster_core::domain::accounting::figure;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::allowance::Allowance;
-use quartermaster_core::domain::license::in_force::is_fallback;
+use quartermaster_core::domain::license::in_force::{is_fallback, is_out_of_force};
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
-use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId};
+use quartermaster_core::domain::license::succession::superseded_by;
+use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::levels;
 use quartermaster_core::projection::license::changes::only_in;
-use quartermaster_core::projection::license::expiry::Coverage;
+use quartermaster_core::projection::license::expiry::{Coverage, expiry, has_ended};
 use quartermaster_core::projection::license::licensed_use::{self, Grantors};
 use quartermaster_core::projection::license::name::{display_name, name_and_id};
 use quartermaster_core::projection::stack::groups::{self, GroupView};
@@ -67,7 +68,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 fn with_acceptance<'a>(stored: &'a License, state: &'a State, coverage: &OnceCell<Coverage<'a>>) -> schema::License {
     let mut shown = license(stored, state);
     if state.licensing.acceptances.contains_key(&stored.id) {
-        shown.acceptance = coverage.get_or_init(|| Coverage::new(state)).acceptance(stored).map(convert::acceptance);
+        shown.acceptance = acceptance::shown(state, coverage.get_or_init(|| Coverage::new(state)), stored);
     }
     shown
 }
@@ -158,19 +159,21 @@ fn license(license: &License, state: &State) -> schema::License {
         key: license.key.as_ref().map(ToString::to_string),
         installed: Some(license.installed.into()),
         unused: is_unused(license, state),
+        superseded_by: superseded_by(state, license, state.now).map(|current| hex::encode(current.id)),
         ..convert::license(license, standing(license.status(state, state.now)))
     }
 }
 
-/// Returns true for the built-in Elastic license if no slave reports a level that it limits. No other license counts
-/// as unused, because only this one is installed without anybody asking for it.
+/// Returns true for the built-in Elastic license if it is superseded, or no slave reports a level that it limits. No other
+/// license counts as unused, because only this one is installed without anybody asking for it.
 fn is_unused(license: &License, state: &State) -> bool {
-    if license.id != BuiltinGrant::ElasticBasic.id() {
+    if !is_fallback(license) {
         return false;
     }
 
     let reported = levels(state);
-    license.levels().all(|limit| !reported.contains_key(limit.level.as_str()))
+    license.status(state, state.now) == LicenseStatus::Superseded
+        || license.levels().all(|limit| !reported.contains_key(limit.level.as_str()))
 }
 
 pub(in crate::native) fn list_licenses(call: &Call) -> Result {
@@ -234,10 +237,13 @@ pub(in crate::native) fn list_use(call: &Call) -> Result {
 fn next_expiries(state: &State) -> BTreeMap<Allowance<'_>, Moment> {
     let coverage = Coverage::new(state);
     let mut expiries = BTreeMap::new();
-    for license in state.licensing.licenses.values().filter(|license| license.ends(state) > state.now) {
+    for license in
+        state.licensing.licenses.values().filter(|one| !has_ended(state, one) && !is_out_of_force(state, one))
+    {
+        let expires = expiry(state, license);
         for loss in coverage.losses(license) {
-            let earliest = expiries.entry(loss.allowance).or_insert(license.expires);
-            *earliest = license.expires.min(*earliest);
+            let earliest = expiries.entry(loss.allowance).or_insert(expires);
+            *earliest = expires.min(*earliest);
         }
     }
     expiries
@@ -285,16 +291,29 @@ pub(in crate::native) async fn replace(call: &mut Call) -> Result {
     installed_license(call, &reply, &id)
 }
 
-/// Returns the licenses that the request's installation removes, except the free one that nobody has asked for.
+/// Returns the licenses that the request's installation removes or supersedes, except the free one that nobody has asked for.
 fn replaced(call: &Call) -> Vec<schema::ReplacedLicense> {
     let Some(preview) = call.head.preview.get() else { return Vec::new() };
-    let removed = only_in(&preview.before.state, &preview.after.state).filter(|old| !is_fallback(old));
-    let described = removed.map(|old| {
-        let is_signed_again = preview.after.state.licensing.licenses.contains_key(&old.id);
-        let prefix = if is_signed_again { "the distrusted copy of " } else { "" };
-        schema::ReplacedLicense { id: hex::encode(old.id), text: format!("{prefix}{}", name_and_id(old)) }
+    let (before, after) = (&*preview.before.state, &*preview.after.state);
+
+    let removed = only_in(before, after).map(|old| {
+        let text = if after.licensing.licenses.contains_key(&old.id) {
+            format!("the distrusted copy of {}", name_and_id(old))
+        } else if old.starts > before.now {
+            format!("{}, which was to start on {}", name_and_id(old), before.calendar.estimated_day_of(old.starts))
+        } else {
+            name_and_id(old)
+        };
+        (old, text)
     });
-    described.collect()
+    let superseded = before.licensing.licenses.values().map(AsRef::as_ref).filter(|old: &&License| {
+        old.status(before, before.now) == LicenseStatus::Valid
+            && old.status(after, after.now) == LicenseStatus::Superseded
+    });
+    let superseded = superseded.map(|old| (old, format!("{}, which stays installed", name_and_id(old))));
+
+    let all = removed.chain(superseded).filter(|(old, _)| !is_fallback(old));
+    all.map(|(old, text)| schema::ReplacedLicense { id: hex::encode(old.id), text }).collect()
 }
 
 fn installed_license(call: &Call, reply: &Reply, id: &LicenseId) -> Result {

@@ -8,10 +8,12 @@ use hex::FromHex as _;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::in_force::product_of;
-use quartermaster_core::domain::license::{LicenseId, outlook};
-use quartermaster_core::domain::time::{Moment, NEVER};
+use quartermaster_core::domain::license::succession::superseded_by;
+use quartermaster_core::domain::license::{License, LicenseId, outlook};
+use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
+use quartermaster_core::projection::license::expiry::ending;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_core::projection::license::timeline::{Baseline, Comparison, distant_expiry};
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
@@ -100,7 +102,9 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         }
     }
 
-    let added = only_in(&after.state, &before.state).map(|license| hex::encode(license.id)).collect();
+    let is_superseded = |license: &License| superseded_by(&after.state, license, after.state.now).is_some();
+    let added = only_in(&after.state, &before.state).filter(|license| !is_superseded(license));
+    let added = added.map(|license| hex::encode(license.id)).collect();
     let starts = outlook::later_start(&before.state, &after.state);
     // A dry run derives its changes and its replay from the stored preview.
     let preview = call.head.preview.get_or_init(|| Box::new(Preview { before, after, starts, changes_licenses: true }));
@@ -112,7 +116,7 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         .param("renews")
         .and_then(|text| LicenseId::from_hex(text).ok())
         .and_then(|id| state.licensing.licenses.get(&id));
-    let renewed = renewed.filter(|license| license.expires != NEVER && call.caller().may(Right::View));
+    let renewed = renewed.filter(|license| ending(state, license).is_some() && call.caller().may(Right::View));
     let renewed = renewed.and_then(|license| with_recent_use(&preview.after, &[license]).pop());
     Ok(Response::ok(&schema::LicenseWarnings { added, warnings, refused, renewed }))
 }
@@ -188,7 +192,9 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
 
 /// Returns true for a later consequence that only says that one license of a product follows another.
 fn is_takeover(consequence: &Consequence<'_>) -> bool {
-    matches!(consequence, Consequence::Removed(license) | Consequence::EarlierExpiry(license) if product_of(license).is_some())
+    use Consequence::{EarlierExpiry, Removed, Resumed, Superseded};
+    matches!(consequence, Superseded(_) | Resumed { .. })
+        || matches!(consequence, Removed(license) | EarlierExpiry(license) if product_of(license).is_some())
 }
 
 /// Returns the warnings that fit the limits for a number of writes, and one that counts the rest.
@@ -221,7 +227,7 @@ fn shortened(periods: &[Period<'_>], writes: usize) -> Vec<String> {
 /// Returns true for a removal that is no surprise. Either the request names the license, or its successor has the same
 /// owner and the client names it in the result.
 fn is_expected(call: &Call, preview: &Preview, named: &[LicenseId], consequence: &Consequence<'_>) -> bool {
-    let Consequence::Removed(old) = consequence else { return false };
+    let (Consequence::Removed(old) | Consequence::Superseded(old)) = consequence else { return false };
     if named.contains(&old.id) {
         return true;
     }
@@ -236,9 +242,19 @@ fn is_expected(call: &Call, preview: &Preview, named: &[LicenseId], consequence:
 
 /// Returns true for the consequences that reveal no quota, pool or usage.
 const fn is_about_license(consequence: &Consequence<'_>) -> bool {
-    use Consequence::{EarlierExpiry, Edition, Lockout, Overlap, Removed, RemovedForGood, Untrusted};
+    use Consequence::{
+        EarlierExpiry, Edition, Lockout, Overlap, Removed, RemovedForGood, Resumed, Superseded, Untrusted,
+    };
     matches!(
         consequence,
-        Lockout | Removed(_) | RemovedForGood(_) | Untrusted(_) | EarlierExpiry(_) | Overlap { .. } | Edition { .. }
+        Lockout
+            | Removed(_)
+            | RemovedForGood(_)
+            | Superseded(_)
+            | Resumed { .. }
+            | Untrusted(_)
+            | EarlierExpiry(_)
+            | Overlap { .. }
+            | Edition { .. }
     )
 }

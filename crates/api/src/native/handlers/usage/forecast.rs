@@ -57,7 +57,8 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
             ),
         ),
         Basis::License(license) => {
-            (ForecastKind::License, format!("License {} expires in {time_left}.", name_and_id(license)))
+            let ends = if at < license.expires { "gives way to another" } else { "expires" };
+            (ForecastKind::License, format!("License {} {ends} in {time_left}.", name_and_id(license)))
         }
     };
 

@@ -27,8 +27,10 @@ use crate::domain::name::{Name, SlaveId};
 use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment, NEVER};
-use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout, notice_start, shortened};
+use crate::domain::time::{Day, Moment};
+use crate::projection::license::expiry::{
+    Coverage, LOCKOUT, Loss, ending, ends_in_lockout, expiry, has_ended, notice_start, shortened,
+};
 use crate::projection::license::licensed_use::{Excess, Grantors, exceeded};
 use crate::projection::license::name::name_and_id;
 use crate::projection::license::recent_use::Shortage;
@@ -294,8 +296,8 @@ impl<'a> Cause<'a> {
                 (day_start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
             }
             Cause::Expiring(license, ref losses, _) => (
-                notice_start(license).max(license.installed),
-                self.expiry_text(state, license, &format!("ends at {}", license.expires), losses),
+                notice_start(state, license).max(license.installed),
+                self.expiry_text(state, license, &format!("ends at {}", expiry(state, license)), losses),
             ),
             Cause::Expired(license, ref losses) => {
                 (license.expires, self.expiry_text(state, license, &format!("ended at {}", license.expires), losses))
@@ -328,7 +330,7 @@ impl<'a> Cause<'a> {
 
     /// Returns the human-readable text, if it differs from the vendor's wording.
     fn plain(&self, state: &State, description: &str) -> Option<String> {
-        let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
+        let distance = |at: Moment| duration::rough(at.seconds().abs_diff(state.now.seconds()));
         Some(match self {
             Cause::PoolOver { pool, quota } => {
                 let usage = used_of(pool.used.on(state.calendar.today), *quota);
@@ -344,16 +346,15 @@ impl<'a> Cause<'a> {
                 let usage = used_of(stack.used.on(state.calendar.today), stack.quota_bytes);
                 format!("stack {} is over its quota: {usage} today", stack.id)
             }
-            Cause::Expiring(license, losses, _) => self.expiry_text(
-                state,
-                license,
-                &format!("expires in {} ({})", distance(license), license.expires),
-                losses,
-            ),
+            Cause::Expiring(license, losses, _) => {
+                let at = expiry(state, license);
+                let when = format!("{} in {} ({at})", how_it_ends(state, license), distance(at));
+                self.expiry_text(state, license, &when, losses)
+            }
             Cause::Expired(license, losses) => self.expiry_text(
                 state,
                 license,
-                &format!("expired {} ago ({})", distance(license), license.expires),
+                &format!("expired {} ago ({})", distance(license.expires), license.expires),
                 losses,
             ),
             Cause::Exceeded(Excess { allowance: level @ Allowance::Level(_), .. }) => {
@@ -375,6 +376,14 @@ impl<'a> Cause<'a> {
         }
         format!("license {} {when}: {}", name_and_id(license), effects.join("; "))
     }
+}
+
+/// Returns "expires", or names the license that takes over before that.
+fn how_it_ends(state: &State, license: &License) -> String {
+    let early = ending(state, license).filter(|period| period.expires < license.expires);
+    early
+        .and_then(|period| period.next)
+        .map_or_else(|| "expires".to_owned(), |next| format!("gives way to {}", name_and_id(next)))
 }
 
 /// Returns when a closed day ended: exact for the last days, and estimated in days of 24 hours before those.
@@ -419,13 +428,13 @@ fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
 /// Returns the licenses of all products that have ended or are about to, and whose losses warn.
 fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let all = state.licensing.licenses.values();
-    let ending = all.filter(|license| license.expires != NEVER && notice_start(license) <= state.now);
+    let ending = all.filter(|license| notice_start(state, license) <= state.now);
     let coverage = LazyCell::new(|| Coverage::new(state));
     ending.filter_map(move |license| {
         let losses = coverage.warned_losses(license);
         if losses.is_empty() {
             None
-        } else if license.ends(state) <= state.now {
+        } else if has_ended(state, license) {
             Some(Cause::Expired(license, losses))
         } else {
             Some(Cause::Expiring(license, losses, coverage.shortage(license)))

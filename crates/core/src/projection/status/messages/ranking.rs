@@ -12,7 +12,7 @@ use quartermaster_types::duration::DAY_MS;
 use super::{Category, Cause, MessageView, causes};
 use crate::domain::license::warning::is_near_violation;
 use crate::domain::state::State;
-use crate::projection::license::expiry::ends_in_lockout;
+use crate::projection::license::expiry::{ends_in_lockout, expiry};
 use crate::projection::select::fullness;
 
 /// A warning is urgent if it is due within this many days.
@@ -48,9 +48,10 @@ impl Cause<'_> {
             Cause::Expiring(license, ..) | Cause::Expired(license, _) => {
                 // An urgent lockout comes first, because it also stops the users of all other licenses. After that, the
                 // earliest expiry is the most urgent.
-                let is_urgent = license.expires <= state.now.plus_ms(URGENT_DAYS * DAY_MS);
+                let expires = expiry(state, license);
+                let is_urgent = expires <= state.now.plus_ms(URGENT_DAYS * DAY_MS);
                 let comes_first = is_urgent && ends_in_lockout(state, license);
-                (u128::from(comes_first) << u64::BITS) + u128::from(u64::MAX - license.expires.0)
+                (u128::from(comes_first) << u64::BITS) + u128::from(u64::MAX - expires.0)
             }
             Cause::Warnings { pool, warnings } => {
                 match state.licensing.stacks.get(&pool.stack) {

@@ -16,17 +16,19 @@ use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::accounting::verdict;
-use quartermaster_core::projection::license::expiry::{Coverage, Loss, ends_in_lockout, is_long_past};
+use quartermaster_core::projection::license::expiry::{
+    Coverage, Loss, ending, ends_in_lockout, expiry, has_ended, is_long_past,
+};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::license::recent_use::RECENT_DAYS;
 use quartermaster_core::projection::source::{RENEWAL_MS, has_features, lowerings};
-use quartermaster_presentation::convert;
 use quartermaster_replica::View;
 
 use super::super::period::count;
 use super::{PastDemand, daily_percentiles, known_bytes};
+use crate::native::handlers::license::acceptance;
 use crate::native::handlers::source::watched;
-use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
+use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, NextLicense, Sufficiency, Verdict};
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only if it still has a
 /// loss, which means that no renewal has made up for it, and only for a month if that loss was accepted.
@@ -88,12 +90,12 @@ fn worst<'a>(verdicts: impl Iterator<Item = &'a Verdict>) -> Option<Verdict> {
 /// Returns the expiring licenses that are installed in this cluster.
 fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let all = past.state.licensing.licenses.values().map(AsRef::as_ref);
-    let due: Vec<&License> = all.filter(|license: &&License| license.expires <= horizon).collect();
+    let due: Vec<&License> = all.filter(|license: &&License| expiry(past.state, license) <= horizon).collect();
     let described = due.iter().zip(describe(past, &due));
     let listed = described.filter(|(license, shown)| {
         let is_closed =
             shown.acceptance.is_some() && is_long_past(past.state, license) && !ends_in_lockout(past.state, license);
-        license.ends(past.state) > past.state.now || !(shown.losses.is_empty() || is_closed)
+        !has_ended(past.state, license) || !(shown.losses.is_empty() || is_closed)
     });
     listed.map(|(_, shown)| shown).collect()
 }
@@ -123,14 +125,17 @@ fn describe(past: &PastDemand<'_>, licenses: &[&License]) -> Vec<ExpiringLicense
             ExpiryLoss { verdict: Some(verdict::of_loss(past, &coverage, license, loss, shown.current)), ..shown }
         };
         let losses: Vec<_> = coverage.losses(license).into_iter().map(with_verdict).collect();
+        let (expires, next) =
+            ending(past.state, license).map_or((license.expires, None), |one| (one.expires, one.next));
         ExpiringLicense {
             id: hex::encode(license.id),
             label: license.label.to_string(),
             display_name: Some(display_name(license)).filter(|name| license.label != *name),
             sources: Vec::new(),
-            expires: license.expires.into(),
+            expires: expires.into(),
+            next: next.map(|next| NextLicense { id: hex::encode(next.id), from: next.starts.max(expires).into() }),
             verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
-            acceptance: coverage.acceptance(license).map(convert::acceptance),
+            acceptance: acceptance::shown(past.state, &coverage, license),
             losses,
         }
     });
@@ -191,6 +196,7 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
             sources: copies.iter().map(|(name, ..)| name.to_string()).collect(),
             expires: license.expires.into(),
             verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
+            next: None,
             acceptance: None,
             losses,
         })
