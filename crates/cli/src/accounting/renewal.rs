@@ -119,7 +119,8 @@ fn contracts_table(contracts: &[ExpiringContract]) -> String {
 
 /// Returns one row for each thing that is lost when the license expires.
 pub(crate) fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
-    let license_cells = [plain(license.name()), format_cell(license.expires, Kind::Time)];
+    let next = license.next.as_ref().map(|next| format!(" (then {})", format_cell(&next.id, Kind::Short)));
+    let license_cells = [plain(license.name()) + &next.unwrap_or_default(), format_cell(license.expires, Kind::Time)];
     if license.losses.is_empty() {
         return vec![[&license_cells[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];
     }

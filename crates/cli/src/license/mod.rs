@@ -231,8 +231,7 @@ impl LicenseCommand {
                 let request = Request::licenses().query("all", true);
                 let page = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
                 if context.out.is_table() {
-                    // `unused` is only set on the cluster's initial built-in license, while no slave reports the value
-                    // that it limits.
+                    // `unused` is only set on the cluster's initial built-in license.
                     context
                         .out
                         .if_empty("no licenses found")
@@ -284,6 +283,9 @@ async fn show(context: &Context, name: String) -> Result<(), Failure> {
         fields.insert(1, ("Name", "/display_name", Kind::Plain));
     }
 
+    if context.out.is_table() && license.superseded_by.is_some() {
+        fields.push(("Superseded by", pointer!(License.superseded_by), Kind::Short));
+    }
     if context.out.is_table() && license.acceptance.is_some() {
         fields.push(("Expiry accepted by", "/acceptance/user", Kind::Plain));
     }

@@ -23,6 +23,10 @@ pub(crate) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
     let row = |license: &License| {
         let state = match license.state {
             LicenseState::NotYetValid => format!("from {}", times::minutes(license.starts)),
+            _ if let Some(id) = &license.superseded_by => {
+                let expired = if license.state == LicenseState::Expired { "expired, " } else { "" };
+                format!("{expired}superseded by {}", format_cell(id, Kind::Short))
+            }
             // `status` warns that no license is installed while there are only built-in ones.
             LicenseState::Valid if license.format == format_name(Format::Builtin) => "built-in".to_owned(),
             _ => license.state.to_string(),

@@ -174,7 +174,7 @@ const LICENSES: &[Action] = &[
         fields: &[LICENSE_FILE],
         effect: "Choose the license that follows this one. The preview shows what changes when it starts, and how \
             recent days would have looked with only the new license. The old license stays valid until it expires, \
-            unless the preview says that it is replaced.",
+            unless the preview says that it is replaced, or its product has only one license in force.",
         confirm: Confirm::Preview,
         replays: true,
         body: |_, fields| plain(&fields["text"]),
@@ -209,7 +209,7 @@ const LICENSES: &[Action] = &[
     },
     Action {
         subject: Subject::License,
-        effect: "The license stops applying immediately. To reinstall it, you will need the license file. To install \
+        effect: "It is removed immediately. To reinstall it, you will need the license file. To install \
             another one in its place, use Replace.",
         confirm: Confirm::Name,
         replays: true,

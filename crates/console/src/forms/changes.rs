@@ -64,7 +64,7 @@ pub(super) fn is_detail(change: &Change) -> bool {
         // The preview already names the licenses that are replaced or removed, and a renewed one is expected to expire.
         "state" => {
             let is = |state: LicenseState| after == state.as_str();
-            let is_renewed = is(LicenseState::Expired) && change.from.is_some();
+            let is_renewed = is(LicenseState::Superseded) || (is(LicenseState::Expired) && change.from.is_some());
             after.is_null() || is(LicenseState::Valid) || is(LicenseState::NotYetValid) || is_renewed
         }
         "active" | "enabled" => after == true,

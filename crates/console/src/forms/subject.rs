@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::slaves;
 use crate::api::{Problem, Result, body, header};
+use crate::screens::licenses::installed;
 use crate::url::Url;
 use crate::view::{glossary, joined};
 use crate::visit::Visit;
@@ -71,10 +72,7 @@ impl Subject {
                 let (values, etag) = read_versioned::<Value>(visit, item_url(visit, list)?).await?;
                 Ok(SubjectState { etag, ..SubjectState::with_label_from(visit, values, label_field) })
             }
-            Subject::License => {
-                let license: License = visit.api.get(item_url(visit, "licenses")?).await?;
-                Ok(SubjectState { label: license.display_name(), ..SubjectState::default() })
-            }
+            Subject::License => license(visit).await,
             Subject::OwnLicense => {
                 Ok(SubjectState { values: own_terms(visit).await.unwrap_or_default(), ..SubjectState::default() })
             }
@@ -180,6 +178,20 @@ async fn policy(visit: &Visit) -> Result<SubjectState> {
 async fn unallocated(visit: &Visit, stack: &str) -> Option<String> {
     let found: Stack = visit.api.get(Url::api("stacks").join(stack)).await.ok()?;
     Some(format!("Stack {stack} has {} unallocated.", quantity::exact(found.unallocated_bytes?)))
+}
+
+/// Reads a license. The licenses of a contract often have the same name, which then gets the start of the id.
+async fn license(visit: &Visit) -> Result<SubjectState> {
+    let license: License = visit.api.get(item_url(visit, "licenses")?).await?;
+    let name = license.display_name();
+    let is_ambiguous =
+        installed(visit).await?.iter().any(|other| other.id != license.id && other.display_name() == name);
+    let label = if is_ambiguous { format!("{name} ({:.8})", license.id) } else { name };
+
+    let until = license.expires.map(|end| format!(" until {}", visit.clock.minute(end))).unwrap_or_default();
+    let state = license.state.as_str().replace('_', " ");
+    let details = format!("This license is {state}. Its term runs from {}{until}.", visit.clock.minute(license.starts));
+    Ok(SubjectState { label, details, ..SubjectState::default() })
 }
 
 async fn token(visit: &Visit) -> Result<SubjectState> {

@@ -152,7 +152,11 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
                 Some(acceptance) => name.note(format!("Expiry accepted by {}", acceptance.user)),
                 None => name,
             };
-            [name, visit.clock.end(Some(license.expires))].into_iter()
+            let next = license
+                .next
+                .iter()
+                .map(|next| format!("License {:.8} follows on {}", next.id, visit.clock.minute(next.from)));
+            [next.fold(name, Cell::further_note), visit.clock.end(Some(license.expires))].into_iter()
         };
 
         let (named, more) = quartermaster_presentation::losses::shortened(license);
@@ -176,6 +180,10 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
 fn buttons(visit: &Visit, license: &ExpiringLicense) -> Vec<Link> {
     if let Some(source) = license.sources.first() {
         return vec![source_button(visit, source)];
+    }
+
+    if license.next.is_some() && license.losses.is_empty() {
+        return Vec::new();
     }
 
     let is_short = license.verdict.as_ref().is_some_and(|verdict| verdict.result == Sufficiency::Short);
