@@ -11,6 +11,7 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::Zone;
@@ -39,7 +40,7 @@ pub(super) struct Visit {
     age: Option<Duration>,
     /// The last journal record that a historical page includes.
     record: Option<String>,
-    /// This node's present state. Pages read the API instead, and only use this to leave out dead links.
+    /// This node's present state. Pages read the API instead, and only use this for dead links and the rules version.
     state: Arc<State>,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
@@ -72,6 +73,10 @@ impl Visit {
         };
         let age = if is_fresh { None } else { Some(view.age) };
         Ok(Visit { identity, clock, age, record: None, state: view.state, attention: None, api })
+    }
+
+    pub(super) fn rules(&self) -> Rules {
+        self.state.rules
     }
 
     /// Applies the `at` parameter, if present, to all further reads.

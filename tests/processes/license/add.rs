@@ -4,6 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use crate::cli::config::apply;
 use crate::harness::Cluster;
 
 fn save(cluster: &Cluster, file: &str, format: &str, claims: &Value) {
@@ -44,8 +45,55 @@ fn the_result_names_the_replaced_license() {
         cluster.run(&format!("license add b {flags}")).succeeds().prints(&replacing).does_not_print("warning");
     }
 
-    // The license for Labs exists neither before nor after this command.
-    cluster.run("license add c d").succeeds().prints("warning: this change removes license Redis Enterprise for Labs");
+    // The license for Labs is in force neither before nor after this command.
+    cluster
+        .run("license add c d")
+        .succeeds()
+        .prints("warning: this change supersedes license Redis Enterprise for Labs");
+}
+
+#[test]
+fn repeating_a_configuration_with_the_licenses_of_a_contract_changes_nothing() {
+    let cluster = Cluster::start(1);
+    for (file, issue, starts, expires) in [
+        ("old", 1, "2020-01-01", "2089-12-31"),
+        ("current", 2, "2021-01-01", "2090-12-31"),
+        ("temporary", 3, "2091-01-01", "2091-01-31"),
+        ("full", 4, "2091-01-01", "2091-12-31"),
+    ] {
+        let claims = json!({"owner": "Acme", "shards_limit": 10 * issue, "issue": issue, "activation_date": starts, "expiration_date": expires});
+        save(&cluster, file, "redis", &claims);
+    }
+    let installed = || cluster.get(0, "/api/v1/licenses?search=Acme")["items"].clone();
+
+    cluster.run("license add temporary").succeeds();
+    apply(&cluster, "licenses = ['temporary', 'full', 'current', 'old']", "").succeeds();
+    let first = installed();
+    assert_eq!((first.as_array().unwrap().len(), &cluster.get(0, "/v1/license")["shards_limit"]), (3, &json!(20)));
+    apply(&cluster, "licenses = ['temporary', 'full', 'current', 'old']", "")
+        .succeeds()
+        .prints("later revision of old");
+    assert_eq!(installed(), first);
+}
+
+#[test]
+fn the_old_license_in_a_configuration_does_not_undo_its_renewal() {
+    let cluster = Cluster::start(1);
+    for (file, shards) in [("old", 10), ("new", 20)] {
+        save(
+            &cluster,
+            file,
+            "redis",
+            &json!({"owner": "Acme", "shards_limit": shards, "expiration_date": "2090-06-30"}),
+        );
+        cluster.run(&format!("license add {file}")).succeeds();
+    }
+
+    for listed in ["['old']", "['old', 'new']"] {
+        apply(&cluster, format!("licenses = {listed}"), "").succeeds();
+        assert_eq!(cluster.get(0, "/v1/license")["shards_limit"], 20);
+    }
+    cluster.run("license list").succeeds().prints("superseded by ");
 }
 
 #[test]

@@ -3,14 +3,17 @@
 //! `config apply` does this before it changes anything. `wanted` is the file, `current` is the cluster, and paths are
 //! relative to `dir`.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quartermaster_client::Request;
 use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::succession::{covers, revises};
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
@@ -101,7 +104,7 @@ pub(super) fn licenses(
     keys: &Map<Name, TrustedKey>,
     now: Moment,
 ) -> Result<Vec<NewLicense>, Fault> {
-    let mut new = Vec::new();
+    let mut listed = Vec::new();
     let mut seen = BTreeSet::new();
     let mut files_by_slot = BTreeMap::new();
     for file in &wanted.licenses {
@@ -117,8 +120,8 @@ pub(super) fn licenses(
             continue;
         }
 
-        // A cluster holds only one license per product or series, so two would replace each other on every run.
-        if let Some(slot) = exclusive_slot(&license, now)
+        // Two licenses of one slot would replace each other on every run.
+        if let Some(slot) = exclusive_slot(&license, current.rules, now)
             && let Some(other) = files_by_slot.insert(slot, file)
         {
             return Err(fault(
@@ -130,19 +133,43 @@ pub(super) fn licenses(
             ));
         }
 
-        if current.licenses.iter().all(|installed| installed.id != hex::encode(license.id)) {
-            new.push(NewLicense { file: file.clone(), license });
-        }
+        listed.push(NewLicense { file: file.clone(), license });
     }
-    Ok(new)
+    Ok(missing(listed, current, now))
 }
 
-/// Returns a name that this license shares with all licenses that it would replace, if there can be any. That is either
-/// a vendor's product that has only one license and one renewal at a time, or a series.
-fn exclusive_slot(license: &License, now: Moment) -> Option<String> {
+/// Returns the listed licenses that have to be installed, in an order in which none removes another.
+fn missing(mut listed: Vec<NewLicense>, current: &ClusterState, now: Moment) -> Vec<NewLicense> {
+    listed.sort_by_key(|one| product_of(&one.license).map(|_| (one.license.starts, Reverse(one.license.expires))));
+    let all: Vec<License> = listed.iter().map(|one| one.license.clone()).collect();
+
+    let mut new: Vec<NewLicense> = Vec::new();
+    for NewLicense { file, license } in listed {
+        let product = product_of(&license);
+        let is_related = |other: &&License| product.is_some() && product_of(other) == product;
+        let is_removed = new.iter().map(|one| &one.license).filter(is_related).any(|one| covers(one, &license, now));
+        if !is_removed && current.licenses.iter().any(|installed| installed.id == hex::encode(license.id)) {
+            continue;
+        }
+
+        if all.iter().filter(is_related).any(|other| revises(other, &license, now)) {
+            print::say(&format!("warning: a later revision of {file} has begun; skipping it"));
+        } else {
+            new.push(NewLicense { file, license });
+        }
+    }
+    new
+}
+
+/// Returns a name that this license shares with all licenses that it would replace, if there can be any. That is a series,
+/// or a term of a product with a single license in force. Before rules 18, such a product has one license and one renewal.
+fn exclusive_slot(license: &License, rules: Rules, now: Moment) -> Option<String> {
     if let Some(format) = product_of(license) {
-        let role = if license.starts > now { "renewal" } else { "license" };
-        return Some(format!("{} {role}", signing::format_name(format)));
+        let (product, is_waiting) = (signing::format_name(format), license.starts > now);
+        if !rules.keeps_superseded_licenses() {
+            return Some(format!("{product} {is_waiting}"));
+        }
+        return is_waiting.then(|| format!("{product} {} {}", license.starts, license.expires));
     }
     license.terms.iter().find_map(|term| {
         let Term::Issue(issue) = term else { return None };

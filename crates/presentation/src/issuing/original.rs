@@ -2,6 +2,7 @@
 
 use hex::FromHex as _;
 use quartermaster_core::domain::license::{Format, LicenseId};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::{License, Term, Timestamp};
 
@@ -32,15 +33,20 @@ impl Original {
         self.terms.format
     }
 
-    /// Returns true if a cluster holds only one license of this product, and one renewal that waits.
+    /// Returns true if only one license of this product is in force at a time.
     pub(super) const fn is_exclusive(&self) -> bool {
         matches!(self.terms.format, Format::Redis | Format::Elastic)
     }
 
-    /// Returns true if both licenses have begun, or neither has.
-    pub(super) fn is_concurrent_with(&self, other: &License) -> bool {
-        let has_begun = |license: &License| license.starts.millis() <= self.now.0;
-        has_begun(&self.license) == has_begun(other)
+    /// Returns true if both licenses have begun, or if both wait and this one would remove the other.
+    pub(super) fn is_concurrent_with(&self, other: &License, rules: Rules) -> bool {
+        let own = &self.license;
+        let covers = own.starts <= other.starts && end_ms(other) <= end_ms(own);
+        match [own, other].map(|license| license.starts.millis() <= self.now.0) {
+            [true, true] => true,
+            [false, false] => covers || !rules.keeps_superseded_licenses(),
+            _ => false,
+        }
     }
 
     pub fn describe(&self) -> String {

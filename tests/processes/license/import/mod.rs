@@ -213,6 +213,21 @@ fn a_renewal_waits_beside_the_nightly_import_of_its_predecessor() {
 }
 
 #[test]
+fn the_years_of_a_contract_are_imported_in_any_order() {
+    let year = |year: u32| {
+        let [starts, ends] = [year, year + 1].map(|year| format!("{year}-01-01T00:00:00Z"));
+        with(redis(), json!({"activation_date": starts, "expiration_date": ends}))
+    };
+
+    let cluster = Cluster::start(1);
+    for input in [redis(), year(2091), year(2090), year(2092)] {
+        assert_eq!(actions(&import(&cluster, &[&input], "")), "created");
+    }
+    let all = import(&cluster, &[&year(2092), &year(2090), &redis(), &year(2091)], "");
+    assert_eq!(actions(&all), "unchanged unchanged unchanged unchanged");
+}
+
+#[test]
 fn an_outdated_or_revoked_license_is_left_out_and_blocks_no_other() {
     let cluster = Cluster::start(1);
     let renewed = with(nuix_with_token(), json!({"expiry": LATER_END * 1_000, "configuredCount": 20}));
