@@ -54,7 +54,7 @@ pub const SESSIONS: &[&str] = pointers!([Seat:
 pub const USERS: &[&str] = pointers!([User: name roles groups disabled slave created lock_outs source vouched]);
 pub const USER_GROUPS: &[&str] = pointers!([UserGroup: name roles member_count]);
 pub const ROLES: &[&str] = pointers!([Role: name builtin rights]);
-pub const TOKENS: &[&str] = pointers!([Token: id user kind label created expires restricted last_used]);
+pub const TOKENS: &[&str] = pointers!([Token: id user kind label created expires restricted last_used renews_for_ms]);
 pub const JOURNAL: &[&str] = pointers!([JournalRecord:
     seq time actor credential token_id command outcome class origin asked refusal repeats events digest about
 ]);

@@ -43,6 +43,7 @@ mod ranking;
 mod refusals;
 mod refused_reports;
 mod renewals;
+mod renewing_tokens;
 mod replay;
 mod resent;
 mod routes;

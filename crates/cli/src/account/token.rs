@@ -17,6 +17,7 @@ use crate::{Context, Failure, Response, files, labels, new_credential};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster token create --label ci --ttl 90d --out ci.token
+  quartermaster token create --of agent --renewing --ttl 30d --out agent.token
   quartermaster token list
   quartermaster token revoke 12";
 
@@ -55,6 +56,9 @@ pub(crate) struct Create {
     /// Allow the token to create other credentials, which outlast it
     #[arg(long)]
     pub(crate) unrestricted: bool,
+    /// Count the lifetime from each use, so that the token lasts for as long as it is used; it is then restricted
+    #[arg(long, conflicts_with = "unrestricted")]
+    renewing: bool,
     /// Account that owns the token [default: yours]
     #[arg(long = "of", value_name = "NAME")]
     pub(crate) owner: Option<String>,
@@ -63,7 +67,7 @@ pub(crate) struct Create {
     pub(crate) out: Option<PathBuf>,
 }
 
-const COLUMNS: [Field; 8] = [
+const COLUMNS: [Field; 9] = [
     ("ID", pointer!(Token.id), Kind::Plain),
     ("USER", pointer!(Token.user), Kind::Plain),
     ("KIND", pointer!(Token.kind), Kind::Plain),
@@ -72,6 +76,7 @@ const COLUMNS: [Field; 8] = [
     ("EXPIRES", pointer!(Token.expires), Kind::Time),
     ("LAST USED", pointer!(Token.last_used), Kind::Time),
     ("RESTRICTED", pointer!(Token.restricted), Kind::Plain),
+    ("RENEWS FOR", pointer!(Token.renews_for_ms), Kind::Span),
 ];
 
 impl TokenCommand {
@@ -111,7 +116,8 @@ impl Create {
             user: self.owner.clone(),
             label: self.label.clone(),
             ttl_ms: self.ttl.map(duration::millis),
-            restricted: !self.unrestricted,
+            restricted: !self.unrestricted || self.renewing,
+            renewing: self.renewing,
         };
         Ok(Response::to(Request::create_token(&token), client).await?)
     }

@@ -554,6 +554,12 @@ const PEOPLE: &[Action] = &[
             field("label", "Label", Kind::Line, ""),
             field("user", "User", Kind::User, "By default, the token is for yourself."),
             field("ttl_ms", "Valid for", Kind::Span, "For example, 12h or 90d. The maximum is 366d."),
+            field(
+                "renewing",
+                "Renewing",
+                Kind::Flag,
+                "That time counts from each use, so the token lasts for as long as it is used.",
+            ),
         ],
         effect: "A token has the permissions of its user. It is shown only once.",
         then: NextStep::Token,

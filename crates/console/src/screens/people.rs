@@ -152,7 +152,11 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
                 .note(if token.restricted { "Restricted" } else { "" }),
             visit.clock.relative(token.created),
             visit.clock.relative(token.last_used),
-            visit.clock.relative(token.expires),
+            visit.clock.relative(token.expires).further_note(if token.renews_for_ms.is_some() {
+                "Renews with each use"
+            } else {
+                ""
+            }),
             Cell::links(visit.actions(&[ActionId::RevokeToken], &token.id.to_string())),
         ]
     };

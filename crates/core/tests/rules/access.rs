@@ -157,7 +157,9 @@ fn only_a_full_administrator_attaches_an_identity_and_never_to_the_last_one() {
     assert_eq!(world.run(world.admin(), attach("admin", "1")), last);
 
     let password = world.user("ann");
+    as_admin(&mut world, token("ann", TokenKind::Renewing { ttl_ms: 365 * DAY_MS }, 3));
     as_admin(&mut world, attach("ann", "1"));
+    assert_eq!(world.ledger.state.accounts.tokens.with_hash(&[3; 32]).unwrap().kind, TokenKind::Restricted);
     assert_eq!(
         world.run(world.admin(), attach("desk", "1")),
         refused(OidcRefusal::IdentityInUse { user: "ann".into() })

@@ -323,8 +323,9 @@ fn a_person_gets_no_credential_that_outlasts_thirty_days() {
     let mut world = world();
     let jane = login(&person(&mut world, "jane", "7", &["a"]));
     for actor in [jane.clone(), world.admin()] {
-        let [api, session] = [TokenKind::Api, TokenKind::Session].map(|kind| create_token("jane", kind, DAY_MS));
-        for command in [set_password("jane"), trust("jane", &[rule("1")]), api, session] {
+        let kinds = [TokenKind::Api, TokenKind::Session, TokenKind::Renewing { ttl_ms: DAY_MS }];
+        let [api, session, renewing] = kinds.map(|kind| create_token("jane", kind, DAY_MS));
+        for command in [set_password("jane"), trust("jane", &[rule("1")]), api, session, renewing] {
             assert_eq!(
                 world.run(actor.clone(), command),
                 refused(OidcRefusal::PersonalAccount { user: "jane".into() })

@@ -133,6 +133,31 @@ fn a_use_is_dated_back_with_the_clock() {
 }
 
 #[test]
+fn a_renewing_token_lasts_for_as_long_as_it_is_used() {
+    let mut world = with_seats(NEWEST_RULES, 1);
+    let renewing = TokenKind::Renewing { ttl_ms: 40 * DAY_MS };
+    let [monthly, revoked, unused] = [1, 2, 3].map(|hash| add(&mut world, renewing, hash, 40 * DAY_MS));
+    assert_eq!(world.run(actor(monthly), create(renewing, 4, 40 * DAY_MS)), Outcome::Refused(Refusal::RestrictedToken));
+
+    for month in 1..=37 {
+        go_to(&mut world, month * 30 * DAY_MS);
+        assert_eq!(expiring(&world.ledger.state).count(), 0);
+        let works = [monthly, revoked, unused].map(|id| world.ledger.state.accounts.tokens.get(id).is_some());
+        assert_eq!(works, [true, month <= 12, month == 1], "month {month}");
+
+        record_use(&mut world, &[monthly, revoked]);
+        if month == 12 {
+            assert!(is_done(&world.run(world.admin(), Command::User(UserCommand::RevokeToken { id: revoked }))));
+        }
+    }
+
+    // A use under a wrong clock does not extend it beyond its lifetime.
+    let right = stamp(world.now - 20 * DAY_MS);
+    assert!(is_done(&world.run(world.admin(), Command::SetTime(SetTime { to: right.at, calendar: right.calendar }))));
+    assert_eq!(world.ledger.state.accounts.tokens.get(monthly).unwrap().expires, right.at.plus_ms(40 * DAY_MS));
+}
+
+#[test]
 fn only_long_lived_api_tokens_in_use_are_announced() {
     let mut world = with_seats(NEWEST_RULES, 1);
     let long = add(&mut world, TokenKind::Restricted, 1, 90 * DAY_MS);

@@ -239,6 +239,9 @@ pub struct Token {
     /// True for a restricted API token or a job's login, which cannot create tokens, users or tickets, or set passwords.
     #[serde(default)]
     pub restricted: bool,
+    /// The time for which a renewing token lasts after each use, in milliseconds; absent if its expiry is fixed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renews_for_ms: Option<u64>,
     /// The time of the token's last use, accurate to an hour; null if no use was recorded. Uses before the upgrade to
     /// 0.4 were not recorded.
     pub last_used: Option<Timestamp>,

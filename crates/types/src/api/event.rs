@@ -404,6 +404,9 @@ pub struct EventToken {
     pub expires: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restricted: bool,
+    /// The time for which a renewing token lasts after each use, in milliseconds; absent if its expiry is fixed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renews_for_ms: Option<u64>,
 }
 
 /// The user and the address of a lockout.

@@ -266,6 +266,7 @@ fn token(token: Token) -> schema::EventToken {
         kind: token_kind(token.kind),
         label: token.label.into(),
         restricted: token.kind.is_restricted(),
+        renews_for_ms: token.kind.renews_for_ms(),
     }
 }
 

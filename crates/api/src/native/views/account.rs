@@ -18,7 +18,9 @@ pub(in crate::native) const fn credential(credential: &Credential) -> (Credentia
 pub(in crate::native) const fn token_kind(kind: TokenKind) -> schema::TokenKind {
     match kind {
         TokenKind::Session | TokenKind::Job => schema::TokenKind::Session,
-        TokenKind::Api | TokenKind::Restricted | TokenKind::Expired { .. } => schema::TokenKind::Api,
+        TokenKind::Api | TokenKind::Restricted | TokenKind::Renewing { .. } | TokenKind::Expired { .. } => {
+            schema::TokenKind::Api
+        }
         TokenKind::Seat => schema::TokenKind::Seat,
     }
 }

@@ -174,7 +174,7 @@ pub fn is_lapsed(state: &State, token: &Token) -> bool {
             // the account's link to the provider, and it counts as lapsed. Other users' tokens do not lapse.
             None => state.rules.tracks_access() && accounts.oidc.person(&token.user).is_some(),
         },
-        TokenKind::Session | TokenKind::Api | TokenKind::Restricted => false,
+        TokenKind::Session | TokenKind::Api | TokenKind::Restricted | TokenKind::Renewing { .. } => false,
         TokenKind::Expired { .. } => true,
     }
 }

@@ -60,6 +60,8 @@ pub const MAX_TOKENS: usize = 1_000_000;
 pub const MAX_TOKENS_PER_USER: usize = 1_000;
 /// Maximum lifetime of a token.
 const MAX_TOKEN_MS: u64 = 366 * 24 * 3_600_000;
+/// Minimum lifetime of a renewing token. Uses are only recorded once an hour, and not during an outage.
+const MIN_RENEWING_MS: u64 = 24 * 3_600_000;
 /// Maximum number of lockouts, so that an attacker with many addresses cannot exhaust memory.
 pub const MAX_LOCKOUTS: usize = 100_000;
 /// Maximum duration of a lockout.
@@ -429,6 +431,9 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     }
     check_text(Word::LABEL, request.label, MAX_NAME_CHARS)?;
     check_range(Word::TTL_MS, request.ttl_ms, 1_000, MAX_TOKEN_MS)?;
+    if let Some(ttl_ms) = request.kind.renews_for_ms() {
+        check_range(Word::TTL_MS, ttl_ms, MIN_RENEWING_MS, MAX_TOKEN_MS)?;
+    }
     if state.accounts.tokens.with_hash(&request.hash).is_some() {
         return Err(Refusal::BadName { what: Word::TOKEN_HASH, name: Name::default() });
     }

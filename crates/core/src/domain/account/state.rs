@@ -62,7 +62,7 @@ impl Accounts {
 
     pub(super) fn remember_expired(&mut self, token: &Token) {
         match token.kind {
-            TokenKind::Api | TokenKind::Restricted | TokenKind::Expired { .. } => {
+            TokenKind::Api | TokenKind::Restricted | TokenKind::Renewing { .. } | TokenKind::Expired { .. } => {
                 self.expired_tokens.insert(token.end(), token.hash)
             }
             TokenKind::Session | TokenKind::Job => self.expired_logins.insert(token.expires, token.hash),

@@ -38,9 +38,11 @@ impl Token {
         if self.kind.is_expired() { self.expires.minus_ms(KEPT_MS) } else { self.expires }
     }
 
-    /// Returns true for an API token that was issued for longer than [`NOTICE_MS`].
+    /// Returns true for an API token that was issued for longer than [`NOTICE_MS`]. A renewing one never expires while
+    /// it is in use, so it needs no warning.
     pub(super) fn is_long_lived(&self) -> bool {
-        (self.kind.is_api() || self.kind.is_expired()) && self.end() > self.created.plus_ms(NOTICE_MS)
+        let is_fixed = self.kind.is_api() && self.kind.renews_for_ms().is_none();
+        (is_fixed || self.kind.is_expired()) && self.end() > self.created.plus_ms(NOTICE_MS)
     }
 }
 
@@ -88,6 +90,6 @@ pub(super) fn record(state: &State, ids: &[u64]) -> Result<Vec<Event>, Refusal> 
 
 pub(in crate::domain) fn recorded(state: &mut State, ids: &[u64]) {
     for id in ids {
-        state.accounts.tokens.set_last_used(*id, state.now);
+        state.accounts.tokens.use_at(*id, state.now);
     }
 }

@@ -106,6 +106,16 @@ impl Tokens {
         }
     }
 
+    /// Sets the last use of a token, from which a renewing one lasts for its lifetime.
+    pub(in crate::domain) fn use_at(&mut self, id: u64, at: Moment) {
+        self.set_last_used(id, at);
+        if let Some(token) = self.get(id)
+            && let Some(ttl_ms) = token.kind.renews_for_ms()
+        {
+            self.insert(Token { expires: at.plus_ms(ttl_ms), ..token.clone() });
+        }
+    }
+
     /// Inserts a token, or replaces the one with its id. Its owner never changes, and its kind only from one kind of
     /// API token to another.
     pub fn insert(&mut self, token: Token) {
@@ -143,7 +153,11 @@ impl Tokens {
         let counts = match token.kind {
             TokenKind::Seat => return,
             TokenKind::Job => &mut self.job_logins,
-            TokenKind::Session | TokenKind::Api | TokenKind::Restricted | TokenKind::Expired { .. } => &mut self.counts,
+            TokenKind::Session
+            | TokenKind::Api
+            | TokenKind::Restricted
+            | TokenKind::Renewing { .. }
+            | TokenKind::Expired { .. } => &mut self.counts,
         };
         let count = change(counts.get(&token.user).copied().unwrap_or(0));
         if count == 0 {

@@ -151,19 +151,33 @@ pub enum TokenKind {
     Job,
     /// A former API token, which is only [kept as a warning](super::token_use) and authenticates nothing.
     Expired { was_restricted: bool },
+    /// A restricted API token that lasts this long from each recorded use. Since rules version 18.
+    Renewing { ttl_ms: u64 },
 }
 
 impl TokenKind {
     /// Returns true if this is an API token, restricted or not.
     #[must_use]
     pub const fn is_api(self) -> bool {
-        matches!(self, TokenKind::Api | TokenKind::Restricted)
+        matches!(self, TokenKind::Api | TokenKind::Restricted | TokenKind::Renewing { .. })
     }
 
     /// Returns true for a login or an API token that cannot create credentials.
     #[must_use]
     pub const fn is_restricted(self) -> bool {
-        matches!(self, TokenKind::Restricted | TokenKind::Job | TokenKind::Expired { was_restricted: true })
+        matches!(
+            self,
+            TokenKind::Restricted
+                | TokenKind::Renewing { .. }
+                | TokenKind::Job
+                | TokenKind::Expired { was_restricted: true }
+        )
+    }
+
+    /// Returns the lifetime of a renewing token.
+    #[must_use]
+    pub const fn renews_for_ms(self) -> Option<u64> {
+        if let TokenKind::Renewing { ttl_ms } = self { Some(ttl_ms) } else { None }
     }
 
     /// Returns true for a token that is only kept as a warning.

@@ -197,7 +197,7 @@ fn rewind_credentials(state: &mut State, rewind: Rewind) {
         state.accounts.tokens.insert(Token { created: rewind.moment(token.created), expires, ..token });
     }
     for (id, at) in state.accounts.tokens.last_used().clone() {
-        state.accounts.tokens.set_last_used(id, rewind.moment(at));
+        state.accounts.tokens.use_at(id, rewind.moment(at));
     }
 
     // Lockouts and tickets are short-lived, so they all keep their remaining time.

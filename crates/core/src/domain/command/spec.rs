@@ -208,11 +208,9 @@ impl UserCommand {
             UserCommand::DeleteUserGroup { .. } => undated(Kind::DeleteUserGroup, USERS),
             UserCommand::CreateToken { user, kind, .. } => {
                 let is_restricted = *kind == TokenKind::Restricted;
-                undated(Kind::CreateToken, own(Owner::User(user))).since_if(
-                    is_restricted,
-                    RULES_8,
-                    "a restricted token",
-                )
+                undated(Kind::CreateToken, own(Owner::User(user)))
+                    .since_if(is_restricted, RULES_8, "a restricted token")
+                    .since_if(kind.renews_for_ms().is_some(), RULES_18, "a renewing token")
             }
             UserCommand::RevokeToken { id } => undated(Kind::RevokeToken, own(Owner::OfToken(*id))),
             UserCommand::RecordTokenUse { .. } => {

@@ -193,4 +193,8 @@ pub struct NewToken {
     /// If true, the token cannot create tokens, users or tickets, or set passwords.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub restricted: bool,
+    /// If true, each use sets the token's expiry to that time plus `ttl_ms`, which must be at least a day. Such a token must
+    /// be restricted.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub renewing: bool,
 }

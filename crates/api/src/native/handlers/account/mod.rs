@@ -313,6 +313,7 @@ fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
         created: token.created.into(),
         expires: token.end().unless_never(),
         restricted: token.kind.is_restricted(),
+        renews_for_ms: token.kind.renews_for_ms(),
         last_used: last_used.map(Into::into),
     }
 }
@@ -362,7 +363,15 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let default_ttl_ms = if is_person { personal_ttl_ms } else { DEFAULT_TOKEN_TTL_MS };
     let label = request.label.into();
     let ttl_ms = request.ttl_ms.unwrap_or(default_ttl_ms);
-    let kind = if request.restricted || is_person { TokenKind::Restricted } else { TokenKind::Api };
+    let kind = match (request.renewing, request.restricted) {
+        (true, _) if is_person => {
+            return Err(bad_body(format!("{user} signs in through a provider, and cannot have a renewing token")));
+        }
+        (true, false) => return Err(bad_body("a renewing token must be restricted".to_owned())),
+        (true, true) => TokenKind::Renewing { ttl_ms },
+        (false, is_restricted) if is_restricted || is_person => TokenKind::Restricted,
+        (false, _) => TokenKind::Api,
+    };
 
     let is_disabled = call.view().state.accounts.users.get(&user).is_some_and(|user| user.disabled);
     let warning = is_disabled.then(|| format!("user {user} is disabled, so the token does not work"));
