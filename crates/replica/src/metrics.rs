@@ -339,7 +339,7 @@ pub const ALL: &[Metric] = &[
     scraped(POOL_VIOLATION, "Whether a pool is in violation.", &["stack", "pool"]),
     scraped(
         OVERAGE,
-        "Bytes by which a pool, or with an empty `pool` a stack, exceeded its quota on its latest closed day.",
+        "Bytes by which a pool, or with an empty `pool` a stack, exceeded its quota on the latest such day that is closed but not final.",
         &["stack", "pool"],
     ),
     scraped(OVERAGE_DAY, "Start time of the closed day on which a pool or stack exceeded its quota.", &["stack", "pool"]),

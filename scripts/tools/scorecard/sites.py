@@ -17,6 +17,10 @@ def steady(has_faults: bool) -> Site:
     """Forty hosts with quiet weekends and holidays, three scripts, and a spare host."""
     hosts = [*fleet("web", 20, 2 * GB), *fleet("app", 12, GB), *fleet("office", 5, 200 * MB)]
     hosts += [host("db-main", 12 * GB), host("db-replica", GB), host("backup-server", 500 * MB)]
+
+    # A pool's only host is replaced, and the holidays follow before anybody has forgotten it.
+    replaced = day_of(2, 5)
+    hosts += [replace(host("mail-old", GB, range(replaced)), is_temporary=True), host("mail-new", GB, DAYS[replaced:])]
     for slave in hosts:
         slave.usage = {day: size // (8 * MB) * MB if is_day_off(day) else size for day, size in slave.usage.items()}
 
@@ -52,6 +56,8 @@ def cloud(has_faults: bool) -> Site:
 
     laptops = [laptop(f"laptops-{n}") for n in range(1, 21)]
     pods = [replace(host(f"pods-{day}-{n}", 200 * MB, [day]), kind=Kind.POD) for day in DAYS for n in range(8)]
+    # These pods run at the start of each month, and their pool is idle in between.
+    pods += [replace(host(f"reports-{day}", GB, [day]), kind=Kind.POD) for day in DAYS if date_of(day).day <= 3]
     teams = [replace(host(f"teams-{n}@shipper", 2 * GB), kind=Kind.TEAM) for n in range(1, 6)]
     site = licensed([*hosts, *laptops, *pods, *teams])
 

@@ -1,12 +1,14 @@
 //! An attention item is a warning only while somebody must act.
 
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
+use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::state::{RULES_14, RULES_15};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_14, RULES_15, RULES_17};
 use quartermaster_testkit::world::system;
 use serde_json::json;
 
 use super::estate::{DAY, Estate, HOUR, REST, lines};
+use super::fixture::{BEGIN, stamp};
 
 /// Returns the kinds of the warnings and errors, except for the lack of any backup.
 async fn warnings(estate: &Estate) -> String {
@@ -27,16 +29,18 @@ async fn site_with_overages(days_over: &[u64], today: u64) -> Estate {
 }
 
 #[tokio::test]
-async fn one_overage_warns_on_its_day_and_the_next() {
+async fn one_overage_warns_until_its_day_is_final() {
     let estate = site_with_overages(&[], 1).await;
     estate.report("a", 110).await;
     assert!(warnings(&estate).await.contains("pool_over_quota"));
 
-    estate.at(2 * DAY);
-    estate.report("a", 1).await;
-    assert_eq!(warnings(&estate).await, "pool_over_quota");
+    for day in 2..5 {
+        estate.at(day * DAY);
+        estate.report("a", 1).await;
+        assert_eq!(warnings(&estate).await, "pool_over_quota");
+    }
 
-    for day in 3..32 {
+    for day in 5..32 {
         estate.at(day * DAY);
         estate.report("a", 1).await;
         assert_eq!(warnings(&estate).await, "", "day {day}");
@@ -146,8 +150,8 @@ async fn items_of(estate: &Estate, kind: &str, fields: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn a_scripts_overage_stays_until_a_later_day_is_reported_or_its_own_is_final() {
-    for (is_reported_again, last_day) in [(true, 2), (false, 3)] {
+async fn a_scripts_overage_stays_until_its_day_is_final() {
+    for is_reported_again in [true, false] {
         let estate = site_with_overages(&[], 0).await;
         estate.at(DAY);
         report_yesterday(&estate, "a", 2_500).await;
@@ -165,13 +169,12 @@ async fn a_scripts_overage_stays_until_a_later_day_is_reported_or_its_own_is_fin
         assert!(metrics.contains(r#"overage_day_timestamp_seconds{stack="enterprise",pool="web"} 1795305600"#));
         assert_eq!(estate.get("messages?category=pool_over_quota").await["items"], json!([]));
 
-        estate.run_until(last_day * DAY);
-        assert_eq!(warnings(&estate).await, "stack_over_quota pool_over_quota");
+        estate.run_until(3 * DAY);
         if is_reported_again {
             report_yesterday(&estate, "a", 1).await;
-        } else {
-            estate.at(4 * DAY);
         }
+        assert_eq!(warnings(&estate).await, "stack_over_quota pool_over_quota");
+        estate.at(4 * DAY);
         assert_eq!(warnings(&estate).await, "");
     }
 }
@@ -187,11 +190,12 @@ async fn an_overage_that_todays_quota_would_cover_says_when_it_ends() {
         items_of(&estate, "pool_over_quota", &["remedy", "next_step"]).await.concat()
     };
     assert_eq!(advice(149).await, "raise_quota check that day's top consumers, or raise the quota");
-    assert!(advice(150).await.ends_with("ends by itself within three days"));
-    estate.report("a", 1).await;
-    assert_eq!(advice(150).await, "inspect today's quota would cover that day; this warning ends at midnight");
+    assert_eq!(
+        advice(150).await,
+        "inspect today's quota would cover that day; this warning ends by itself within three days"
+    );
 
-    estate.at(2 * DAY);
+    estate.run_until(4 * DAY);
     assert_eq!(warnings(&estate).await, "");
 }
 
@@ -245,10 +249,12 @@ async fn a_forecast_warns_only_once_90_percent_is_used() {
 
 #[tokio::test]
 async fn a_larger_quota_ends_the_forecast_of_a_violation_but_not_the_last_warning() {
-    for (days_over, expected) in [(&[0, 1, 2][..], ""), (&[0, 1, 2, 3], "pool_warning_count")] {
+    for (days_over, expected) in
+        [(&[0, 1, 2][..], "pool_over_quota"), (&[0, 1, 2, 3], "pool_over_quota pool_warning_count")]
+    {
         let estate = site_with_overages(days_over, 5).await;
         estate.ask(200, "PATCH pools/web", json!({"quota": 109})).await;
-        assert_eq!(warnings(&estate).await, "violation_ahead");
+        assert_eq!(warnings(&estate).await, "violation_ahead pool_over_quota");
         estate.ask(200, "PATCH pools/web", json!({"quota": 110})).await;
         assert_eq!(warnings(&estate).await, expected);
     }
@@ -316,6 +322,80 @@ async fn a_dead_team_stays_named_while_the_whole_office_rests() {
     estate.at(14 * DAY + HOUR);
     assert_eq!(silent().await, ["slave null", "pool web"]);
     assert!(!items_of(&estate, "all_slaves_silent", &["next_step"]).await[0].contains("weekends"));
+}
+
+/// Returns the days until day 30 on which the pool `web` warns. Its main host reports for the first ten days, and `others`
+/// gives the volume of the rest.
+async fn days_without_main_host(others: fn(u64) -> u64) -> Vec<u64> {
+    let estate = Estate::new();
+    estate.pool("web", 100, "web-*").await;
+    let mut days = Vec::new();
+    for day in 0..=30 {
+        estate.at(day * DAY);
+        if day < 10 {
+            estate.report("web-main", 12).await;
+        }
+        estate.report("web-other", others(day)).await;
+        let commands = items_of(&estate, "main_slaves_silent", &["name", "command"]).await;
+        if !commands.is_empty() {
+            assert_eq!(commands, ["web quartermaster slave forget web-main"]);
+            days.push(day);
+        }
+    }
+
+    estate.ask(204, "DELETE slaves/web-main", json!({})).await;
+    assert_eq!(items_of(&estate, "main_slaves_silent", &["name"]).await, [""; 0]);
+    days
+}
+
+#[tokio::test]
+async fn a_survivor_does_not_hide_a_dead_main_host() {
+    assert_eq!(days_without_main_host(|_| 1).await, Vec::from_iter(11..=30));
+
+    let replaced = |day| if (10..20).contains(&day) { 13 } else { 1 };
+    assert_eq!(days_without_main_host(replaced).await, [0; 0], "a holiday after a replacement");
+    let minor = |day| if day < 10 { 13 } else { 1 };
+    assert_eq!(days_without_main_host(minor).await, [0; 0], "it never supplied half");
+}
+
+#[tokio::test]
+async fn a_dead_pool_of_pods_warns_for_35_days() {
+    for (rules, days_in_use, last_day) in [(NEWEST_RULES, 7, 41), (RULES_17, 7, 13), (NEWEST_RULES, 6, 0)] {
+        let estate = Estate::under(rules);
+        estate.pool("pods", 100, "pod-*").await;
+        let mut warned = Vec::new();
+        for day in 0..45 {
+            estate.at(day * DAY);
+            estate.report("other", 1).await;
+            if day < days_in_use {
+                let report = json!({"slave": format!("pod-{day}"), "epoch": "qm-transient:a", "sequence": 1, "rows": [{"bytes": 1}]});
+                estate.ask(200, "POST usage", report).await;
+            }
+            warned.extend(
+                (items_of(&estate, "all_slaves_silent", &["name", "severity"]).await == ["pods WARN"]).then_some(day),
+            );
+        }
+        assert_eq!(warned, Vec::from_iter(8..=last_day), "rules {rules}");
+        assert_eq!(estate.get("slaves").await["total"], 1);
+    }
+}
+
+#[tokio::test]
+async fn a_report_without_a_time_causes_no_overage_after_a_jump_of_the_clock() {
+    for (rules, expected) in [(NEWEST_RULES, ""), (RULES_17, "2026-11-23")] {
+        let estate = Estate::under(rules);
+        estate.pool("web", 100, "a").await;
+        estate.at(38 * DAY);
+
+        // The jump has closed the first day, so the second one stays open.
+        let right = stamp(BEGIN + HOUR);
+        estate.cluster.in_memory.set_time(right);
+        estate.run(Command::SetTime(SetTime { to: right.at, calendar: stamp(BEGIN + DAY).calendar }));
+        estate.report("a", 10).await;
+        estate.at(DAY);
+        estate.report("a", 95).await;
+        assert_eq!(items_of(&estate, "pool_over_quota", &["day"]).await.concat(), expected);
+    }
 }
 
 #[tokio::test]

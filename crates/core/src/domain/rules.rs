@@ -347,5 +347,9 @@ predicates! {
         closes_silences_of_teams,
         /// Licenses of Elasticsearch and Redis Enterprise stay installed, and the one in force is computed.
         keeps_superseded_licenses,
+        /// The last transient slaves of a pool that was used daily are kept for 35 days.
+        keeps_slaves_of_dead_pools,
+        /// A report without a time counts on the day of the cluster's time, even if a later day is already open.
+        dates_reports_by_cluster_time,
     }
 }

@@ -13,6 +13,12 @@ pub fn with_name(command: &str, name: &str, options: &str) -> String {
     words.iter().copied().filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
+/// Returns the command that forgets these slaves.
+pub fn forget_command<'a>(slaves: impl Iterator<Item = &'a str> + Clone) -> String {
+    let separator = if slaves.clone().any(|slave| slave.starts_with('-')) { " --" } else { "" };
+    format!("slave forget{separator} {}", Vec::from_iter(slaves.map(quoted)).join(" "))
+}
+
 /// Returns an option with a name as its value.
 pub fn option(option: &str, name: &str) -> String {
     format!("{option}{}{}", if name.starts_with('-') { '=' } else { ' ' }, quoted(name))

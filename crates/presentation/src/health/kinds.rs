@@ -62,7 +62,7 @@ kinds! {
 
     "Stacks and pools" {
         STACK_OVER_QUOTA = Kind::new("stack_over_quota", WARNING,
-            "A stack is over its quota today, or was on its latest reported day")
+            "A stack is over its quota today, or was on a day that is not final")
             .impact(Today)
             .rest("more stacks over their quota: #")
             .listed_by("list all of them", "status --all")
@@ -75,7 +75,7 @@ kinds! {
             .alerts(&["StackNearQuota"])
             .when("once 90% is used");
         POOL_OVER_QUOTA = Kind::new("pool_over_quota", WARNING,
-            "A pool is over its quota today, or was on its latest reported day")
+            "A pool is over its quota today, or was on a day that is not final")
             .impact(Today)
             .rest("more pools over their quota: #")
             .listed_by("list all of them", "status --all")
@@ -128,6 +128,10 @@ kinds! {
             .rest("more pools whose slaves have stopped reporting: #")
             .listed_by("list the silent slaves", "slave list --state silent")
             .when("only for a pool, because a whole site may rest");
+        MAIN_SLAVES_SILENT = Kind::new("main_slaves_silent", WARNING,
+            "The slaves that supplied most of a pool's volume have stopped reporting, although others still report")
+            .rest("more pools whose main slaves have stopped reporting: #")
+            .listed_by("list the silent slaves", "slave list --state silent");
         SLAVE_SILENT = Kind::new("slave_silent", NOTE, "A slave has recently stopped reporting")
             .alerts(&["SlavesSilent"]);
         MISSING_DATA = Kind::new("missing_data", WARNING_OR_NOTE, "Some of a slave's usage is missing, or may be")

@@ -18,7 +18,7 @@ mod upgrade;
 pub use attention::{attention, findings, item_of_message, problems, quoted};
 pub use backups::Schedule;
 pub use certificates::distrusts;
-pub use command::{ACCEPT_EXPIRY, option, with_name};
+pub use command::{ACCEPT_EXPIRY, forget_command, option, with_name};
 pub use finding::{Advice, Fact, Finding, Visibility};
 pub use forecast::upcoming;
 pub use kind::{Impact, Kind};

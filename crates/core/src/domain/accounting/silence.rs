@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::adjustment;
 use super::settlement::Days;
+use super::volume::Volume;
+use super::{adjustment, figure};
 use crate::domain::gate::agent::{Agent, AgentKey, silent_hosts};
 use crate::domain::name::SlaveId;
 use crate::domain::pool::PoolUid;
@@ -25,6 +26,8 @@ use crate::domain::usage::placement::expected_pool;
 pub const MIN_SILENCE_MS: u64 = 26 * 3_600_000;
 /// The number of days of reports after which a slave is expected to stay. Autoscaled hosts come and go sooner.
 const ESTABLISHED_DAYS: u32 = 7;
+/// A pool is used every day if it had usage on this many consecutive days before it fell silent.
+const STEADY_DAYS: u32 = 7;
 /// Maximum number of slaves with a closed silence.
 const MAX_CLOSED: usize = 100_000;
 
@@ -34,6 +37,34 @@ pub struct ClosedSilence {
     pub days: Days,
     /// The slave's last pool.
     pub pool: Option<PoolUid>,
+}
+
+/// The reported volumes of pools. Each day is read only once.
+pub struct PoolDays<'a> {
+    state: &'a State,
+    volumes: BTreeMap<Day, Volume>,
+}
+
+impl<'a> PoolDays<'a> {
+    #[must_use]
+    pub const fn new(state: &'a State) -> PoolDays<'a> {
+        PoolDays { state, volumes: BTreeMap::new() }
+    }
+
+    pub fn bytes(&mut self, pool: PoolUid, day: Day) -> u64 {
+        self.volumes
+            .entry(day)
+            .or_insert_with(|| figure::reported(self.state, day).unwrap_or_default())
+            .bytes_of(Some(pool))
+    }
+
+    /// Returns true if a pool was used every day until its newest report.
+    pub fn was_steady(&mut self, pool: PoolUid, newest: Moment) -> bool {
+        // A nightly script reports the day before.
+        let reported = self.state.calendar.estimated_day_of(newest);
+        let last = if self.bytes(pool, reported) > 0 { reported } else { reported.back(1) };
+        (0..STEADY_DAYS).all(|back| self.bytes(pool, last.back(back)) > 0)
+    }
 }
 
 /// Returns the slaves that have been silent for at least [`MIN_SILENCE_MS`] and since when, the newest first. A silent

@@ -12,16 +12,19 @@
 use std::ops::Bound;
 
 use super::Slave;
+use crate::domain::accounting::silence::PoolDays;
 use crate::domain::gate::agent::silent_hosts;
 use crate::domain::name::SlaveId;
 use crate::domain::state::State;
-use crate::domain::time::Moment;
+use crate::domain::time::{Day, Moment};
 
 /// The prefix of an epoch's name that marks its slave as transient.
 pub const EPOCH_PREFIX: &str = "qm-transient:";
 /// How long an idle transient slave is kept. Removing it discards the sequence numbers that detect duplicates. By
 /// then, its days no longer accept ordinary reports, and `usage/backlog.rs` has its own check for older ones.
 const KEPT_MS: u64 = 7 * 86_400_000;
+/// How long a pool whose slaves have stopped causes a warning.
+pub const DEAD_POOL_MS: u64 = 35 * 86_400_000;
 /// Maximum number of slaves that one sweep examines.
 const MAX_SWEPT: usize = 500;
 
@@ -52,8 +55,10 @@ pub(in crate::domain) fn sweep(state: &State, after: &str, at: Moment) -> (Vec<S
     let next = slaves.get(MAX_SWEPT - 1).map(|last| last.id.clone()).unwrap_or_default();
 
     let is_expired = |slave: &Slave| slave.last_report.plus_ms(KEPT_MS) < at && is_transient(state, slave);
-    let mut expired: Vec<SlaveId> =
-        slaves.into_iter().filter(|slave| is_expired(slave)).map(|slave| slave.id.clone()).collect();
+    let mut days = PoolDays::new(state);
+    let expired =
+        slaves.into_iter().filter(|slave| is_expired(slave) && !is_last_of_dead_pool(state, &mut days, slave, at));
+    let mut expired: Vec<SlaveId> = expired.map(|slave| slave.id.clone()).collect();
 
     // The teams of a silent agent are not known to be idle, and their statements must be able to name them.
     if state.rules.sweeps_slaves_daily() && expired.iter().any(|id| host_of(id).is_some()) {
@@ -61,6 +66,16 @@ pub(in crate::domain) fn sweep(state: &State, after: &str, at: Moment) -> (Vec<S
         expired.retain(|id| host_of(id).is_none_or(|host| !silent.contains_key(host)));
     }
     (expired, next)
+}
+
+/// Returns true for a slave from the last day of a pool that was used daily until then. The warning about that pool rests on
+/// such slaves, so that forgetting them ends it.
+fn is_last_of_dead_pool(state: &State, days: &mut PoolDays<'_>, slave: &Slave, at: Moment) -> bool {
+    let is_recent = state.rules.keeps_slaves_of_dead_pools() && at <= slave.last_report.plus_ms(DEAD_POOL_MS);
+    let Some(pool) = slave.pool.filter(|_| is_recent) else { return false };
+
+    let mut later = state.calendar.estimated_day_of(slave.last_report).0 + 1..=state.calendar.today.0;
+    later.all(|day| days.bytes(pool, Day(day)) == 0) && days.was_steady(pool, slave.last_report)
 }
 
 pub(in crate::domain) fn expired(state: &mut State, slaves: &[SlaveId]) {

@@ -273,6 +273,10 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
                 return Err(ReportRefusal::TooNew);
             }
             Some(time) => calendar.day_of(time).ok_or(ReportRefusal::TooOld)?,
+            // After cluster time was set back, the open day may not have begun yet.
+            None if self.state.rules.dates_reports_by_cluster_time() => {
+                calendar.day_of(self.state.now).unwrap_or(calendar.today)
+            }
             None => calendar.today,
         };
 

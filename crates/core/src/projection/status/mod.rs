@@ -6,3 +6,4 @@ pub mod forecast;
 pub mod messages;
 pub mod overage;
 pub mod silence;
+pub mod silent_group;

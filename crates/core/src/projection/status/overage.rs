@@ -1,8 +1,7 @@
-//! Finds the pools and stacks whose latest closed day was over quota.
+//! Finds the pools and stacks that were over quota on a closed day.
 //!
-//! A nightly script reports a day only after it has ended, so today's counters never show its excess. Yesterday's overage
-//! therefore always counts. An earlier one counts until a later day is reported or its own day is final, so that it does
-//! not end at midnight and return with the script's next run.
+//! A nightly script reports a day only after it has ended, and a backlog even later, so today's counters never show their
+//! excess. An overage therefore counts until its day is final.
 
 use crate::domain::accounting::figure;
 use crate::domain::accounting::withdrawal::Meter;
@@ -23,28 +22,17 @@ pub struct Overage {
 
 /// Returns the existing pools with an overage, by name.
 pub fn of_pools(state: &State) -> impl Iterator<Item = (&Pool, Overage)> {
-    state.pools.by_name.values().filter_map(|pool| {
-        let overage = latest(state, pool.used.on(state.calendar.today), &Meter::Pool(pool.uid));
-        Some((pool, overage?))
-    })
+    state.pools.by_name.values().filter_map(|pool| Some((pool, latest(state, &Meter::Pool(pool.uid))?)))
 }
 
 /// Returns the existing stacks with an overage, by id.
 pub fn of_stacks(state: &State) -> impl Iterator<Item = (&Stack, Overage)> {
-    state.licensing.stacks.values().filter_map(|stack| {
-        let overage = latest(state, stack.used.on(state.calendar.today), &Meter::Stack(stack.id.clone()));
-        Some((stack, overage?))
-    })
+    state.licensing.stacks.values().filter_map(|stack| Some((stack, latest(state, &Meter::Stack(stack.id.clone()))?)))
 }
 
-fn latest(state: &State, used_today: u64, meter: &Meter) -> Option<Overage> {
-    let days = state.calendar.late_days().take(if used_today > 0 { 1 } else { usize::MAX });
-    let mut reported = days.filter_map(|(day, starts, _)| {
-        let usage = meter.usage_in(state.usage.days.get(&day)?)?;
-        Some(Overage { day, starts, usage })
-    });
-    let latest = reported.find(|latest| latest.usage.used_bytes > 0)?;
-
-    let usage = figure::counted(state, latest.day, meter, latest.usage);
-    usage.is_over().then_some(Overage { usage, ..latest })
+fn latest(state: &State, meter: &Meter) -> Option<Overage> {
+    state.calendar.late_days().find_map(|(day, starts, _)| {
+        let usage = figure::counted(state, day, meter, meter.usage_in(state.usage.days.get(&day)?)?);
+        usage.is_over().then_some(Overage { day, starts, usage })
+    })
 }

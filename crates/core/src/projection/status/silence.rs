@@ -7,19 +7,15 @@ use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
-use crate::domain::accounting::figure;
-use crate::domain::accounting::silence::MIN_SILENCE_MS;
-use crate::domain::accounting::volume::Volume;
+use crate::domain::accounting::silence::{MIN_SILENCE_MS, PoolDays};
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::slave::Slave;
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment};
+use crate::domain::time::Moment;
 use crate::domain::usage::level::sends_only_levels;
 
 /// The time for which a pool may be silent if it is not used every day.
 const MAX_PAUSE_MS: u64 = 8 * DAY_MS;
-/// A pool is used every day if it had usage on this many consecutive days before it fell silent.
-const STEADY_DAYS: u32 = 7;
 
 /// The times of the first and the newest report of some slaves.
 #[derive(Clone, Copy)]
@@ -64,12 +60,13 @@ pub fn of_pools(state: &State) -> Vec<(&Pool, Moment)> {
     }
 
     let by_pool = reports_by_pool(state);
-    let mut volumes = BTreeMap::new();
+    let mut days = PoolDays::new(state);
     let mut silent = Vec::new();
     for pool in idle {
         let Some(reports) = by_pool.get(&pool.uid) else { continue };
+        // The slaves of a steady pool need not have lived for long themselves.
         if reports.have_stopped(state, MAX_PAUSE_MS)
-            || (reports.have_stopped(state, MIN_SILENCE_MS) && was_steady(state, pool, reports.newest, &mut volumes))
+            || (!is_recent(state, reports.newest, MIN_SILENCE_MS) && days.was_steady(pool.uid, reports.newest))
         {
             silent.push((pool, reports.newest));
         }
@@ -98,17 +95,4 @@ fn reports_by_pool(state: &State) -> BTreeMap<PoolUid, Reports> {
         }
     }
     by_pool
-}
-
-/// Returns true if a pool was used every day until its newest report. `volumes` caches the days that were read.
-fn was_steady(state: &State, pool: &Pool, newest: Moment, volumes: &mut BTreeMap<Day, Volume>) -> bool {
-    let mut has_usage = |day: Day| {
-        let volume = volumes.entry(day).or_insert_with(|| figure::reported(state, day).unwrap_or_default());
-        volume.bytes_of(Some(pool.uid)) > 0
-    };
-
-    // A nightly script reports the day before.
-    let reported = state.calendar.estimated_day_of(newest);
-    let last = if has_usage(reported) { reported } else { reported.back(1) };
-    (0..STEADY_DAYS).all(|back| has_usage(last.back(back)))
 }

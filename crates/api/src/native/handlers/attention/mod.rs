@@ -90,7 +90,7 @@ fn find<'a>(
     let of_reports = has_leader.then(|| {
         sharing::findings(state)
             .chain(binding::findings(state))
-            .chain(silence::stopped_metering(state))
+            .chain(silence::stopped_metering(state, &view.usage))
             .chain(silence::silent_slaves(state))
             .chain(missing_data::findings(state))
             .chain(agent::findings(state))

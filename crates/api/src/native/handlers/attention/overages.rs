@@ -1,4 +1,4 @@
-//! Findings about the pools and stacks that were over their quota on their latest closed day.
+//! Findings about the pools and stacks that were over their quota on a closed day that is not final.
 //!
 //! They have the same kinds as today's overages, which take their place. They are never urgent, because their day is over.
 
@@ -61,26 +61,15 @@ impl<'a> Subject<'a> {
         };
 
         Fact { day: Some(day.into()), ..Fact::new(kind, topic).about(name) }.worded(move || {
-            let advice = match self.step_if_resolved() {
-                Some(step) => Advice::new(step, &top_consumers(pool, Some(day))),
-                None => more_volume(state, topic, name, Need::OverOn(day)),
+            // If the quota has since been raised far enough, only waiting is left.
+            let advice = if self.quota_today < usage.used_bytes {
+                more_volume(state, topic, name, Need::OverOn(day))
+            } else {
+                let step = "today's quota would cover that day; this warning ends by itself within three days";
+                Advice::new(step, &top_consumers(pool, Some(day)))
             };
             let amounts = used_of(usage.used_bytes, usage.quota_bytes);
             (format!("{topic} {name} was over its quota on {day}: {amounts}"), advice)
-        })
-    }
-
-    /// Returns the next step if the quota has since been raised far enough, so that only waiting is left.
-    const fn step_if_resolved(&self) -> Option<&'static str> {
-        if self.quota_today < self.overage.usage.used_bytes {
-            return None;
-        }
-
-        // An overage stays until a later day with usage has closed, or its own day is final.
-        Some(if self.used_today > 0 {
-            "today's quota would cover that day; this warning ends at midnight"
-        } else {
-            "today's quota would cover that day; this warning ends by itself within three days"
         })
     }
 }

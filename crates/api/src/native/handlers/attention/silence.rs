@@ -1,27 +1,34 @@
-//! Findings about slaves that have stopped reporting: all of the site, all of one pool, or single ones.
+//! Findings about slaves that have stopped reporting: all of the site, all or the main ones of a pool, or single ones.
 
 use quartermaster_core::domain::pool::Pool;
+use quartermaster_core::domain::slave::transient::DEAD_POOL_MS;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data;
 use quartermaster_core::projection::status::silence;
-use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, option};
+use quartermaster_core::projection::status::silent_group::{self, SilentGroup};
+use quartermaster_core::projection::usage::UsageHistory;
+use quartermaster_presentation::health::{Advice, Fact, Finding, forget_command, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
-use quartermaster_types::quantity::counted;
+use quartermaster_types::quantity::{counted, human};
 
 use crate::native::schema::{AttentionItem, Topic};
 
 /// How long a silent slave stays listed. After that it has probably been retired.
 const LISTED_MS: u64 = 3 * DAY_MS;
-/// How long a silent pool warns. After that it is a note.
-const WARNED_MS: u64 = 35 * DAY_MS;
+/// Maximum number of slaves that a text names, and that a command forgets.
+const MAX_NAMED: usize = 3;
+const MAX_FORGOTTEN: usize = 100;
 /// The longest silence that `IF_RESTING` ends.
 const WEEKEND_MS: u64 = 3 * DAY_MS;
 const IF_RESTING: &str = "if they rest on weekends, run `settings set --silent-after 3d`, which also delays the alert about any silent slave";
 
 /// Returns a warning if metering has stopped altogether, and the pools in which it has. A site that only rests for a
 /// weekend lists no pool, and a dead pool stays listed through that weekend.
-pub(super) fn stopped_metering(state: &State) -> impl Iterator<Item = Finding<'_>> {
+pub(super) fn stopped_metering<'a>(
+    state: &'a State,
+    usage: &UsageHistory,
+) -> impl Iterator<Item = Finding<'a>> + use<'a> {
     let step = "check the slaves' network and credentials; if all of them are retired, remove them with `slave forget`";
     let age = move |since: Moment| duration::rough(state.now.seconds() - since.seconds());
     let site = silence::of_site(state).map(|since| {
@@ -32,14 +39,32 @@ pub(super) fn stopped_metering(state: &State) -> impl Iterator<Item = Finding<'_
         })
     });
 
-    let pools = silence::of_pools(state).into_iter().map(move |(Pool { name, .. }, since)| {
-        let is_old = since.plus_ms(WARNED_MS) < state.now;
+    let pools = silence::of_pools(state);
+    let mut groups = silent_group::all(state, usage);
+    groups.retain(|group| pools.iter().all(|(pool, _)| pool.uid != group.pool.uid));
+
+    let pools = pools.into_iter().map(move |(Pool { name, .. }, since)| {
+        let is_old = since.plus_ms(DEAD_POOL_MS) < state.now;
         Fact::new(kinds::ALL_SLAVES_SILENT, Topic::Pool).about(name).note_if(is_old).worded(move || {
             let text = format!("no slave of pool {name} has reported usage for {}", age(since));
             (text, Advice::new(step, &format!("slave list {}", option("--pool", name))))
         })
     });
-    site.into_iter().chain(pools)
+    site.into_iter().chain(pools).chain(groups.into_iter().map(main_slaves))
+}
+
+fn main_slaves(SilentGroup { pool, slaves, bytes, usual_bytes }: SilentGroup<'_>) -> Finding<'_> {
+    Fact::new(kinds::MAIN_SLAVES_SILENT, Topic::Pool).about(&pool.name).worded(move || {
+        let mut names = Vec::from_iter(slaves.iter().take(MAX_NAMED).map(|slave| slave.label.as_str())).join(", ");
+        if slaves.len() > MAX_NAMED {
+            names += &format!(" and {} more", slaves.len() - MAX_NAMED);
+        }
+        let (now, usual) = (human(bytes), human(usual_bytes));
+        let text = format!("pool {} has fallen from {usual} to {now} a day since {names} stopped reporting", pool.name);
+
+        let command = forget_command(slaves.iter().take(MAX_FORGOTTEN).map(|slave| slave.id.as_str()));
+        (text, Advice::new("check these hosts and their agents, and forget those that are retired", &command))
+    })
 }
 
 /// Returns a note for each slave that has fallen silent recently, the newest first.

@@ -13,7 +13,7 @@ use quartermaster_core::projection::accounting::entries::{Entry, EntryKind};
 use quartermaster_core::projection::accounting::missing_data::{Shortfall, slaves_text};
 use quartermaster_core::projection::slave::label;
 use quartermaster_core::projection::source::one_line;
-use quartermaster_presentation::health::{option, quoted};
+use quartermaster_presentation::health::{forget_command, option};
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::human;
 
@@ -184,9 +184,7 @@ fn of_silence(state: &State, entries: &[Entry<'_>]) -> Option<(String, Vec<Step>
     let days = days.reduce(|all, days| Days { from: all.from.min(days.from), to: all.to.max(days.to) })?;
 
     let slaves: BTreeSet<&str> = entries.iter().map(|entry| entry.slave).collect();
-    let separator = if slaves.iter().any(|slave| slave.starts_with('-')) { " --" } else { "" };
-    let names: Vec<String> = slaves.into_iter().take(MAX_FORGOTTEN).map(quoted).collect();
-    let forget = format!("quartermaster slave forget{separator} {}", names.join(" "));
+    let forget = format!("quartermaster {}", forget_command(slaves.iter().copied().take(MAX_FORGOTTEN)));
 
     let whose = if state.rules.accepts_losses_of_slaves() { "--slave SLAVE" } else { "--pool POOL" };
     let accept = format!("If you cannot wait for a host that will return, accept its days{}.", reach(state));
