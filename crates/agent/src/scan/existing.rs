@@ -3,7 +3,7 @@
 //! A watch starts with its first scan. Its `existing` setting can skip old content, or count it toward the current day.
 //! Without the setting, old content counts toward the days on which it was written. If the agent has lost its state
 //! (`after_loss`), old content is skipped, because it may have been counted. If the cluster knows when an earlier state
-//! directory last reported the watch, only what was written since then counts.
+//! directory last reported the watch, only what was written since then counts; see [`unreported`].
 //!
 //! Content from before a watch started follows the watch's `existing` setting, while later bytes always count. One file
 //! can have both. For example, a file of 4,000 bytes is unreadable when its watch starts, and has 5,000 bytes when it
@@ -24,7 +24,7 @@ use crate::scan::lookup::NewFile;
 use crate::scan::names::has_rotated_name;
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new, skips};
-use crate::scan::walk::FoundFile;
+use crate::scan::unreported;
 use crate::spool::origin::Origin;
 use crate::spool::state::Label;
 
@@ -128,8 +128,8 @@ impl Tailer {
         let UncountedBytes { label, mut bytes, stamp, is_whole, seen_ms } = uncounted;
         let found = new.found;
         let watch = &self.watches[found.watch];
-        let reported_ms = scan.state.reported_ms(watch).filter(|at_ms| !has_arrived_since(found, *at_ms, scan.now_ms));
         if seen_ms.is_none() && is_new(scan.state, watch) {
+            let reported_ms = unreported::reported_ms(scan, watch, found);
             // With an explicit setting, existing content of unknown history is usage of the current day.
             let is_undated = watch.existing.is_some() && reported_ms.is_none();
             let mut existing = NewBytes::new(label, bytes, stamp, is_undated.then_some(scan.now_ms), scan.now_ms);
@@ -152,6 +152,7 @@ impl Tailer {
         if is_old && has_rotated_name(&found.path) {
             let leaves_out = modified_ms <= started_ms && (watch.existing.is_some() || scan.state.after_loss);
             if !leaves_out {
+                let reported_ms = unreported::reported_ms(scan, watch, found);
                 let existing = NewBytes::new(label, bytes, stamp, None, scan.now_ms);
                 scan.count(existing.in_new_file(found, is_whole).after_report(reported_ms));
             }
@@ -190,13 +191,6 @@ impl Tailer {
         }
         bytes
     }
-}
-
-/// Returns true if a file with old content was only put into the watch after a report, as by `cp -p`, so that the
-/// report cannot have included it. A file with a rotated name is rather an archive that was unpacked.
-fn has_arrived_since(found: &FoundFile, reported_ms: u64, now_ms: u64) -> bool {
-    let is_created_since = found.stamp.created_ms().is_some_and(|at_ms| (reported_ms + 1..=now_ms).contains(&at_ms));
-    is_created_since && found.stamp.modified_ms() <= reported_ms && !has_rotated_name(&found.path)
 }
 
 /// Estimates what a file in an unreadable directory held when its watch started, assuming that it has grown evenly.

@@ -34,6 +34,7 @@ mod rotations;
 pub(crate) mod tailer;
 mod tracked_files;
 mod unreadable;
+mod unreported;
 pub(crate) mod usage_log;
 mod walk;
 

@@ -16,24 +16,24 @@ use crate::scenarios::{daily, host, site, write_daily};
 use crate::site::Site;
 use crate::styles::{Rotation, Style};
 
-const BOTH_RULES: [Rules; 2] = [OLDEST_SERVED_RULES, NEWEST_RULES];
+pub(crate) const BOTH_RULES: [Rules; 2] = [OLDEST_SERVED_RULES, NEWEST_RULES];
 
 impl Site {
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.hosts[0].folder.path().join(name)
     }
 
-    fn lose_state(&mut self) {
+    pub(crate) fn lose_state(&mut self) {
         self.hosts[0].kill();
         fs::remove_dir_all(self.path("state")).expect("the agent has run");
     }
 
-    fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         daily(self).iter().sum()
     }
 
     /// Returns the bytes of each day that may have been counted twice.
-    fn overlaps(&self) -> Vec<u64> {
+    pub(crate) fn overlaps(&self) -> Vec<u64> {
         let first_day = Timestamp::from_millis(START).0.date_naive();
         let statement = self.ask(&format!("GET statement?from={first_day}"), Value::Null);
         let overlaps = statement["possible_overlaps"].as_array().into_iter().flatten();
@@ -51,12 +51,12 @@ impl Site {
         self.pass(1_000);
     }
 
-    fn watch(&mut self, directory: &str) {
+    pub(crate) fn watch(&mut self, directory: &str) {
         self.hosts[0].settings["watch"] = json!([{"path": self.path(directory)}]);
     }
 }
 
-fn without_logs(rules: Rules) -> Site {
+pub(crate) fn without_logs(rules: Rules) -> Site {
     site(rules, Setup { name: "web-1".to_owned(), names_slave: true, ..Setup::default() })
 }
 

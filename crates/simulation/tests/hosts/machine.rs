@@ -78,6 +78,10 @@ impl SimulatedMachine {
         self.touch(to, |times| times.modified = modified);
     }
 
+    pub(crate) fn change_owner(&self, path: &Path) {
+        self.touch(path, |_| {});
+    }
+
     pub(crate) fn set_private(&self, directory: &Path, is_private: bool) {
         let mut private = self.private.borrow_mut();
         if is_private {

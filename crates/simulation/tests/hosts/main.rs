@@ -18,6 +18,7 @@ mod lost_state;
 mod machine;
 mod scenarios;
 mod shipper;
+mod since_last_report;
 mod site;
 mod styles;
 mod watches;

@@ -1,7 +1,7 @@
 //! Crosses the ways in which programs write and rotate their logs with the ways in which an agent is run. `table.txt`
 //! has the layouts and their results.
 
-mod program;
+pub(crate) mod program;
 
 use std::fs;
 use std::path::Path;
@@ -91,7 +91,8 @@ impl<'a> Cell<'a> {
         let root = host.folder.path().join("logs");
         let path = root.join(layout.values("watch").next().expect("a watch").trim_start_matches('.'));
         let exclude = layout.values("exclude").next().map(|pattern| [pattern]);
-        host.settings["watch"] = json!([{"path": path, "exclude": exclude}]);
+        let count_compressed = layout.values("count_compressed").next().map(|_| true);
+        host.settings["watch"] = json!([{"path": path, "exclude": exclude, "count_compressed": count_compressed}]);
 
         let program = Program::new(&host.machine, root);
         Cell { layout, site, program }
@@ -178,6 +179,7 @@ fn expand(command: &str, now_ms: u64) -> String {
         .replace("{day-1}", &time(1, "%Y%m%d"))
         .replace("{day-2}", &time(2, "%Y%m%d"))
         .replace("{hour}", &time(0, "%H"))
+        .replace("{id}", &(now_ms / HOUR_MS % 1_000).to_string())
         .replace("{ring}", &(now_ms / DAY_MS % 3).to_string())
         .replace("{ring-1}", &((now_ms / DAY_MS - 1) % 3).to_string())
 }

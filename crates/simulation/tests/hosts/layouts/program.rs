@@ -17,7 +17,7 @@ use crate::machine::SimulatedMachine;
 const DEFAULT_LINES: usize = 20;
 
 /// A program that writes logs, together with the tools that rotate them.
-pub(super) struct Program {
+pub(crate) struct Program {
     machine: Rc<SimulatedMachine>,
     root: PathBuf,
     random: Rng,
@@ -26,12 +26,12 @@ pub(super) struct Program {
 }
 
 impl Program {
-    pub(super) fn new(machine: &Rc<SimulatedMachine>, root: PathBuf) -> Program {
+    pub(crate) fn new(machine: &Rc<SimulatedMachine>, root: PathBuf) -> Program {
         fs::create_dir_all(&root).expect("a directory");
         Program { machine: machine.clone(), root, random: Rng::with_seed(0), written: 0 }
     }
 
-    pub(super) fn run(&mut self, command: &str) {
+    pub(crate) fn run(&mut self, command: &str) {
         let number = |text: &str| text.parse::<usize>().expect("a number");
         match command.split_whitespace().collect::<Vec<_>>()[..] {
             ["write", log] => self.write(log, DEFAULT_LINES, "distinct"),
@@ -40,6 +40,11 @@ impl Program {
             ["other", file, kind] => {
                 let text = self.lines(DEFAULT_LINES, kind);
                 self.append(file, text.as_bytes());
+            }
+            ["again", file, log] => {
+                let text = fs::read(self.path(file)).expect("the file exists");
+                self.written += text.len() as u64;
+                self.append(log, &text);
             }
             ["empty", file] => self.replace(file, b""),
             ["link", target, link] => {
@@ -78,6 +83,10 @@ impl Program {
                 self.replace(target, lines[lines.len().saturating_sub(50)..].concat().as_bytes());
             }
             "edit" => self.replace(target, text.replacen("GET", "FETCH", 1).as_bytes()),
+            "amend" => {
+                let (start, end) = text.rsplit_once("GET").expect("a request");
+                self.replace(target, format!("{start}PUT{end}").as_bytes());
+            }
             "gzip" => self.compress(file, "gz", &gzip(&content)),
             // Only the magic numbers of these formats matter, because the agent does not unpack them.
             "xz" => self.compress(file, "xz", &[b"\xfd7zXZ\0", &content[..]].concat()),
@@ -104,6 +113,11 @@ impl Program {
             "fixed" => format!("option {number:02} has its default value, which is the same on each day\n"),
             "trace" => format!("\tat shop.checkout.Cart.total(Cart.java:{number})\n"),
             "equal" => "the service is still alive, and has nothing else to report\n".to_owned(),
+            "binary" => format!("\x06\0\0\0{:032x}\0\0\0\0ssh:notty\0\0\0\0{time}\n", self.random.u128(..)),
+            "utf16" => {
+                format!("{time} GET /{:032x}\r\n", self.random.u128(..)).chars().flat_map(|it| [it, '\0']).collect()
+            }
+            "zeros" => "\0".repeat(100),
             "blank" => "\n".to_owned(),
             _ => panic!("invalid kind of lines: {kind}"),
         };
