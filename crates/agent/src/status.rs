@@ -60,6 +60,8 @@ pub struct AgentStatus {
     pub missing_data: Vec<MissingPath>,
     /// The growing files that are named like rotated logs, but are not counted.
     pub ignored_files: Vec<IgnoredFile>,
+    /// The binary files that are skipped, because no watch names them.
+    pub binary_files: Vec<String>,
     /// The watches that matched no file in the latest scan.
     pub unmatched_watches: Vec<String>,
 }
@@ -166,6 +168,9 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         problem: IGNORED_PROBLEM,
         remedy: IGNORED_REMEDY,
     });
+    let binary = state.files.iter().filter(|(id, _)| missing.is_binary(**id));
+    let mut binary_files: Vec<String> = binary.map(|(_, file)| file.path().to_string_lossy().into_owned()).collect();
+    binary_files.sort();
     let missing_data = missing.all().into_iter().map(MissingPath::new).collect();
     let unmatched_watches = Notices::open(disk.clone()).unmatched_watches().to_vec();
     // The size limit and the resending position do not affect the totals, so both are 0.
@@ -180,6 +185,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         counters: serde_json::from_slice(&counters).unwrap_or_default(),
         missing_data,
         ignored_files: ignored_files.collect(),
+        binary_files,
         unmatched_watches,
         kept_reports,
         kept_bytes,

@@ -51,6 +51,12 @@ impl Pattern {
         })
     }
 
+    /// Returns true if the pattern selects a file by its name, and not just by its directory or by `*`.
+    pub(crate) fn names(&self, path: &Path) -> bool {
+        let ends_in_star = self.written.last() == Some(&Part::Wild(Glob::as_written("*")));
+        !ends_in_star && self.covers(path) && !path.parent().is_some_and(|directory| self.covers(directory))
+    }
+
     /// Returns true if the pattern matches this path or a directory above it.
     pub(crate) fn covers(&self, path: &Path) -> bool {
         let names: Vec<&[u8]> = path
@@ -127,5 +133,14 @@ mod tests {
         }
         assert!(Pattern::parse("log/*.log").is_err() && Pattern::parse("/a/../b").is_err());
         assert!(Pattern::parse("/a/{b,../c}").is_err());
+    }
+
+    #[test]
+    fn a_directory_or_a_star_does_not_name_a_file() {
+        let names = |pattern| Pattern::parse(pattern).unwrap().names(Path::new("/srv/app1/app.pcap"));
+        assert!(
+            ["/srv/app1/app.pcap", "/srv/*/*.pcap", "/srv/**/*.{log,pcap}", "/srv/app1/app*"].into_iter().all(names)
+        );
+        assert!(!["/srv", "/srv/app*", "/srv/app1/*", "/srv/**", "/srv/**/*", "/srv/*/*.log"].into_iter().any(names));
     }
 }

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::files::binary::has_binary_start;
 use crate::files::file::{FileId, HEAD_BYTES, Mark, Stamp};
 use crate::files::gzip::{Unpacker, unpacked_head};
 use crate::files::open_files::OpenFiles;
@@ -312,6 +313,11 @@ impl Tailer {
 
         let file = self.open_archive(scan, archive, &path, stamp)?;
         let head = unpacked_head(&file).map_err(|error| self.wait_or_give_up(scan, archive, &path, stamp, &error))?;
+        if has_binary_start(&head) && !self.counts_binary(archive.source()) {
+            scan.pass_over_archive(archive.file, stamp, &path);
+            return Err(Progress::Finished);
+        }
+
         let contents = round.contents.get_or_insert_with(|| Contents::new(scan));
         let relatives = relatives(scan, contents, &self.open_files, archive, &head);
 

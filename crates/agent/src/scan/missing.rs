@@ -25,7 +25,7 @@ use crate::spool::disk::Disk;
 
 /// The file in the state directory.
 const NAME: &str = "uncounted";
-/// Maximum number of gaps, and of unreadable paths, in the list.
+/// Maximum number of gaps, of unreadable paths, and of skipped files in the list.
 const MAX_ENTRIES: usize = 500;
 /// Maximum number of uncounted files. Each takes one of the notices that the cluster stores for an account.
 const MAX_UNCOUNTED_FILES: usize = 20;
@@ -137,6 +137,8 @@ struct Entries {
     ignored: BTreeSet<OsString>,
     /// When such files have grown. An entry outlasts its file, whose bytes were never billed.
     uncounted: Vec<UncountedFile>,
+    /// The binary files that are skipped. They are no usage, so the cluster is not told.
+    binary: BTreeSet<FileId>,
 }
 
 /// The missing data of an agent's watches.
@@ -177,6 +179,22 @@ impl MissingList {
                 tracing::warn!(path = %path.display(), "{IGNORED_PROBLEM}; {IGNORED_REMEDY}");
             }
         }
+    }
+
+    pub(crate) fn is_binary(&self, file: FileId) -> bool {
+        self.entries.binary.contains(&file)
+    }
+
+    pub(super) fn set_binary(&mut self, file: FileId, is_binary: bool) {
+        if !is_binary {
+            self.entries.binary.remove(&file);
+        } else if self.entries.binary.len() < MAX_ENTRIES {
+            self.entries.binary.insert(file);
+        }
+    }
+
+    pub(super) fn retain_binary(&mut self, present: &BTreeSet<FileId>) {
+        self.entries.binary.retain(|file| present.contains(file));
     }
 
     pub(crate) fn uncounted(&self) -> &[UncountedFile] {

@@ -97,8 +97,9 @@ impl Tailer {
     /// | has 7,000 unrelated bytes | either | 7,000 | its own source |
     ///
     /// A file's own source is its path, or the path of its log if the watch only finds it as a rotated file. On the
-    /// first scan of a watch that skips existing content, the file is tracked, but nothing counts. A compressed file
-    /// counts only if its watch asks for that. If the file is rewritten while it is read, it is left to the next scan.
+    /// first scan of a watch that skips existing content, the file is tracked, but nothing counts. A compressed or
+    /// binary file counts only if its watch asks for that. A file that is rewritten while it is read waits for the next
+    /// scan.
     ///
     /// `is_second_pass` is true if the file has already been deferred until after the other new files, which cannot
     /// happen twice.
@@ -178,7 +179,7 @@ impl Tailer {
             None => {}
         }
 
-        let bytes = self.countable(tracked.origin(), &new.file, grown.bytes)?;
+        let bytes = self.countable(found.id, tracked.origin(), &new.file, new.mark.offset, grown.bytes)?;
         if new.before.is_none() && new.mark.offset > 0 && is_new(scan.state, &self.watches[found.watch]) {
             self.notices.add_existing(found.watch, decision.case == Case::Old, bytes);
         }

@@ -168,6 +168,9 @@ impl Tailer {
 
         let entries = logs.entries(&family.log);
         let mut rotation = self.examine(scan, family, logs, since_ms);
+        if rotation.previous.is_some_and(|previous| self.missing.is_binary(previous.id)) {
+            return Vec::new();
+        }
         rotation.burst_ms = burst_ms;
         let own_series = rotation.own_series(&entries);
         let is_own = |member: &Member| !member.is_ambiguous || own_series.contains(&Series::of(&member.path));

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::config::{Existing, Watch};
 use crate::dating::Usage;
+use crate::files::binary::is_binary;
 use crate::files::compressed::is_compressed;
 use crate::files::file::{Comparison, FileId, Growth, Mark, Stamp, compare};
 use crate::files::open_files::OpenFiles;
@@ -184,6 +185,7 @@ impl Tailer {
 
     fn finish_scan(&mut self, mut scan: ScanResult<'_>, is_unpacking: bool, unmatched: Vec<String>) -> ScanOutcome {
         self.archives.save();
+        self.missing.retain_binary(&scan.present);
         self.missing.save();
         self.syncs.finish();
         scan.forget_oldest_missing();
@@ -218,10 +220,30 @@ impl Tailer {
         }
     }
 
-    /// Returns `bytes`, or zero for a compressed file: its content was counted before it was compressed.
-    pub(super) fn countable(&self, origin: &Path, file: &File, bytes: u64) -> io::Result<u64> {
-        let is_wanted = || self.watch_of(origin).is_some_and(|watch| watch.count_compressed);
-        Ok(if bytes > 0 && is_compressed(file)? && !is_wanted() { 0 } else { bytes })
+    /// Returns `bytes`, or zero if the file is no log. The content of a compressed file was counted before it was
+    /// compressed, and a binary file is listed for `agent status`.
+    pub(super) fn countable(
+        &mut self,
+        id: FileId,
+        origin: &Path,
+        file: &File,
+        size: u64,
+        bytes: u64,
+    ) -> io::Result<u64> {
+        // A listed file may have been replaced, or named by a new watch.
+        if bytes == 0 && !self.missing.is_binary(id) {
+            return Ok(0);
+        }
+
+        let is_packed = is_compressed(file)? && !self.watch_of(origin).is_some_and(|watch| watch.count_compressed);
+        let is_skipped = !is_packed && is_binary(file, size)? && !self.counts_binary(origin);
+        self.missing.set_binary(id, is_skipped);
+        Ok(if is_packed || is_skipped { 0 } else { bytes })
+    }
+
+    /// Returns true if a watch asks for a file, whatever its content is.
+    pub(super) fn counts_binary(&self, path: &Path) -> bool {
+        self.watches.iter().any(|watch| watch.covers(path) && (watch.count_compressed || watch.pattern.names(path)))
     }
 
     /// Stores the mark of a file whose bytes are counted.

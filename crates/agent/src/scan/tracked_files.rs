@@ -266,7 +266,7 @@ impl Tailer {
             scan.ignored.insert(tracked.path().into());
             tracked = FileEntry::new(tracked.path(), mark);
         } else {
-            let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
+            let bytes = self.countable(id, tracked.origin(), file, mark.offset, grown.bytes)?;
             let scanned_ms = self.last_seen_ms(scan, id, tracked.path(), &mark);
             scan.count(NewBytes::new(self.label(tracked.origin()), bytes, grown.stamp, Some(scanned_ms), scan.now_ms));
         }

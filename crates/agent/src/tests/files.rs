@@ -43,8 +43,8 @@ fn a_log_truncated_under_a_program_that_does_not_append_counts_its_lines_only() 
 #[test]
 fn a_sparse_file_counts_what_it_holds() {
     let mut fixture = Fixture::new();
-    fixture.write_at("lastlog", &[b'x'; 292], 1_000 * 292);
-    fixture.write_at("lastlog", &[b'y'; 292], 2_000_000_000 * 292);
+    fixture.write_at("sparse.log", &[&[b'x'; 291][..], b"\n"].concat(), 1_000 * 292);
+    fixture.write_at("sparse.log", &[b'y'; 292], 2_000_000_000 * 292);
     assert_eq!(fixture.finish(), 584);
     // A program reserves space before it writes to it.
     fixture.append("reserved.log", &lines(10));
@@ -284,4 +284,21 @@ fn a_long_log_that_was_emptied_and_restored_in_place_does_not_count_again() {
     fixture.measure();
     fixture.append("app.log", &whole);
     assert_eq!(fixture.finish(), size);
+}
+
+#[test]
+fn a_binary_file_is_listed_until_a_watch_names_it_and_then_counts_only_its_growth() {
+    let record = [&b"\x06\0\0\0ssh:notty"[..], &[0; 20], &lines(1)].concat();
+    let (mut fixture, size) = counted(10);
+    fixture.append("btmp", &record);
+    assert_eq!(fixture.finish(), size);
+    assert_eq!(crate::status(&fixture.state_dir()).unwrap().binary_files, [text(&fixture.log("btmp"))]);
+    assert_eq!(fixture.meter().missing_data(), []);
+
+    fixture.set_watch(WatchSettings { path: text(&fixture.log("btmp")), ..WatchSettings::default() });
+    fixture.restart();
+    assert_eq!(fixture.finish(), size);
+    assert_eq!(crate::status(&fixture.state_dir()).unwrap().binary_files, [""; 0]);
+    fixture.append("btmp", &record);
+    assert_eq!(fixture.finish(), size + record.len() as u64);
 }

@@ -362,7 +362,7 @@ thread_local! {
 
 /// Returns a different first byte for each text, so that two logs differ as soon as they diverge.
 fn first_byte() -> u8 {
-    TEXTS.set(TEXTS.get().wrapping_add(1));
+    TEXTS.set(TEXTS.get().wrapping_add(1).max(1));
     TEXTS.get()
 }
 
@@ -382,11 +382,11 @@ pub(crate) fn json_lines(count: usize) -> Vec<u8> {
     (0..count).map(line).collect::<String>().into_bytes()
 }
 
-/// Returns `length` unique bytes.
+/// Returns `length` unique bytes. None is NUL, which would make a file binary.
 pub(crate) fn bytes(length: usize) -> Vec<u8> {
     let mut bytes = vec![first_byte()];
     while bytes.len() < length {
-        bytes.extend_from_slice(uuid::Uuid::new_v4().as_bytes());
+        bytes.extend(uuid::Uuid::new_v4().into_bytes().into_iter().filter(|byte| *byte != 0));
     }
     bytes.truncate(length);
     bytes

@@ -166,6 +166,10 @@ fn describe(status: &Value) -> String {
     for file in status["ignored_files"].as_array().into_iter().flatten() {
         text = format!("{text}\n{}", print::lines(file, &IGNORED_FILE));
     }
+    if let Some(files) = status["binary_files"].as_array().filter(|files| !files.is_empty()) {
+        text.push('\n');
+        text.extend(files.iter().map(|file| print::lines(file, &[("Binary, not counted", "", Kind::Plain)])));
+    }
     for watch in status["unmatched_watches"].as_array().into_iter().flatten() {
         text = format!("{text}\n{}", print::lines(watch, &[("No file matches", "", Kind::Plain)]));
     }
