@@ -16,7 +16,8 @@ pub(crate) fn is_compressed(file: &File) -> io::Result<bool> {
     Ok(has_magic_number(&head[..length]))
 }
 
-fn has_magic_number(head: &[u8]) -> bool {
+/// Returns true if content with this beginning is compressed or an archive.
+pub(crate) fn has_magic_number(head: &[u8]) -> bool {
     match head {
         // gzip
         [0x1f, 0x8b, 0x08, ..]
@@ -42,6 +43,6 @@ fn has_magic_number(head: &[u8]) -> bool {
         | [b'P', b'K', 3, 4, ..]
         // 7-Zip
         | [b'7', b'z', 0xbc, 0xaf, 0x27, 0x1c, ..] => true,
-        _ => head.get(TAR_MAGIC_OFFSET..).is_some_and(|magic| TAR_MAGICS.contains(&magic)),
+        _ => head.get(TAR_MAGIC_OFFSET..TAR_MAGIC_OFFSET + 8).is_some_and(|magic| TAR_MAGICS.contains(&magic)),
     }
 }

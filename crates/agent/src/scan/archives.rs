@@ -25,12 +25,14 @@ use crate::machine;
 use crate::scan::contents::Contents;
 use crate::scan::families::Member;
 use crate::scan::growth::NewBytes;
+use crate::scan::history::MAX_UNNOTICED_MS;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::lookup::is_repetitive;
 use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
 use crate::scan::names::{
     base_name, dated_log_path, has_archive_name, has_rotated_name, possible_log_paths, unpacked_path,
 };
+use crate::scan::new_archives::CountedLogs;
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::Tailer;
 use crate::spool::disk::Disk;
@@ -78,6 +80,10 @@ pub(super) struct PendingArchive {
     #[serde(default)]
     pub(super) continued_log: Option<OsString>,
     pub(super) role: Role,
+    /// True if it counts in full, provided that it holds a [new log](super::new_archives). Otherwise, it counts only if
+    /// a family has queued it as [`Role::Earlier`], and then only as such.
+    #[serde(default)]
+    pub(super) may_be_new_log: bool,
     /// True if the operator must be told about missing data when this archive cannot be read.
     pub(super) is_missed: bool,
     /// The last scan of its log before it was found.
@@ -113,6 +119,8 @@ struct Work {
     unpacker: Unpacker,
     /// The counted files and contents that begin like it.
     relatives: Vec<(FileId, Mark)>,
+    /// Its role in the queue, or [`Role::Unknown`] for a new log.
+    role: Role,
 }
 
 /// The result of one scan's work on an archive.
@@ -169,10 +177,30 @@ impl ArchiveQueue {
         &self.pending
     }
 
+    /// Returns the last scan before any of the queued archives was found.
+    fn since_ms(&self) -> u64 {
+        self.pending.iter().map(|archive| archive.since_ms).min().unwrap_or(0)
+    }
+
     pub(super) fn push(&mut self, archive: PendingArchive) {
         self.keys.insert(archive.key());
         self.pending.push(archive);
         self.is_saved = false;
+    }
+
+    /// Lets an archive count as a new log if its family has found no use for it. Returns false if it is not queued.
+    pub(super) fn allow_new_log(&mut self, file: FileId, stamp: &Stamp) -> bool {
+        if !self.contains(file, stamp) {
+            return false;
+        }
+
+        let key = (file, stamp.created_ms());
+        let archive = self.pending.iter_mut().rfind(|archive| archive.key() == key);
+        if let Some(archive) = archive.filter(|archive| archive.role == Role::Earlier) {
+            archive.may_be_new_log = true;
+            self.is_saved = false;
+        }
+        true
     }
 
     /// Lets some of the queued archives count only where they continue counted content.
@@ -225,6 +253,8 @@ struct UnpackRound<'a> {
     listings: &'a mut Listings,
     /// The index of the counted contents, once an archive has needed it.
     contents: Option<Contents>,
+    /// The same for the archives that may hold new logs.
+    counted_logs: Option<CountedLogs>,
     remaining_bytes: u64,
 }
 
@@ -232,7 +262,12 @@ impl Tailer {
     /// Works on the queue for a while. Returns true if there is more to do at once.
     pub(super) fn unpack_archives(&mut self, scan: &mut ScanResult<'_>, listings: &mut Listings) -> bool {
         self.archives.finished.clear();
-        let mut round = UnpackRound { listings, contents: None, remaining_bytes: self.archives.limits.per_scan };
+        let mut round = UnpackRound {
+            listings,
+            contents: None,
+            counted_logs: None,
+            remaining_bytes: self.archives.limits.per_scan,
+        };
 
         // The interrupted archive comes first, because only one is open at a time.
         let mut queue = self.archives.pending.clone();
@@ -307,8 +342,12 @@ impl Tailer {
         if scan.file(FileId::of_archive(archive.file, &stamp)).is_some() {
             return Err(Progress::Finished);
         }
-        if self.archives.incomplete.get(&archive.key()) == Some(&stamp) && !is_abandoned(&stamp) {
-            return Err(Progress::Waiting);
+        if let Some(incomplete) = self.archives.incomplete.get(&archive.key()) {
+            // A program may log straight into an archive, which must not be unpacked from its start after every write.
+            let is_growing = archive.may_be_new_log && scan.now_ms.abs_diff(stamp.changed_ms()) < MAX_UNNOTICED_MS;
+            if is_growing || *incomplete == stamp && !is_abandoned(&stamp) {
+                return Err(Progress::Waiting);
+            }
         }
 
         let file = self.open_archive(scan, archive, &path, stamp)?;
@@ -334,7 +373,15 @@ impl Tailer {
         };
         let continues_log =
             relatives.iter().filter_map(|(id, _)| scan.file(*id)).any(|file| !has_archive_name(file.path()));
-        if relatives.iter().any(is_source) || archive.role == Role::Earlier && !continues_log {
+        let is_new_log = archive.may_be_new_log && !continues_log && {
+            let counted = round
+                .counted_logs
+                .get_or_insert_with(|| CountedLogs::new(scan, &self.bursts, self.archives.since_ms()));
+            self.holds_new_log(scan, archive, &stamp, &head, counted)
+        };
+        let may_count =
+            is_new_log || if archive.role == Role::Earlier { continues_log } else { !archive.may_be_new_log };
+        if relatives.iter().any(is_source) || !may_count {
             scan.pass_over_archive(archive.file, stamp, &path);
             return Err(Progress::Finished);
         }
@@ -345,7 +392,8 @@ impl Tailer {
         {
             marks.push(mark);
         }
-        Ok(Work { key: archive.key(), path, stamp, unpacker: Unpacker::new(&file, &head, marks), relatives })
+        let role = if is_new_log { Role::Unknown } else { archive.role };
+        Ok(Work { key: archive.key(), path, stamp, unpacker: Unpacker::new(&file, &head, marks), relatives, role })
     }
 
     fn open_archive(
@@ -414,7 +462,7 @@ impl Tailer {
         let mark = work.unpacker.mark();
         let counted = work.unpacker.counted;
         let mut bytes = work.unpacker.position().data_bytes.saturating_sub(counted.data_bytes);
-        if self.is_counted_elsewhere(scan, archive, work, &mark) {
+        if self.is_counted_elsewhere(scan, work, &mark) {
             bytes = 0;
         } else if bytes > 0 {
             bytes = bytes.saturating_sub(joined_bytes(scan, archive, work));
@@ -429,6 +477,9 @@ impl Tailer {
         {
             bytes -= self.count_existing_part(scan, watch, &label, part, bytes);
         }
+        if archive.may_be_new_log && bytes > 0 {
+            scan.watches_with_new_logs.extend(self.watch_of(archive.source()).map(|watch| watch.name.clone()));
+        }
         let to_ms = archive.to_ms.min(scan.now_ms);
         scan.count(NewBytes::between(label, bytes, Origin::Watched, archive.from_ms.min(to_ms), to_ms));
 
@@ -440,11 +491,14 @@ impl Tailer {
         if let Some(contents) = &mut round.contents {
             contents.add(id, &content);
         }
+        if let Some(counted) = &mut round.counted_logs {
+            counted.add(&content);
+        }
         scan.put(id, content);
     }
 
     /// Returns true if all of an archive's content is in a longer file or content, or is too old to count.
-    fn is_counted_elsewhere(&self, scan: &ScanResult<'_>, archive: &PendingArchive, work: &Work, mark: &Mark) -> bool {
+    fn is_counted_elsewhere(&self, scan: &ScanResult<'_>, work: &Work, mark: &Mark) -> bool {
         let is_in_file = |id: FileId| {
             let Some(tracked) = scan.file(id) else { return false };
             let Ok(Some(file)) = self.open_files.reader(id, tracked.path()) else { return false };
@@ -458,7 +512,7 @@ impl Tailer {
         // bytes lie beyond the archive's end, and it may also be another log with the same header. The role decides.
         let counted_bytes = work.unpacker.counted.offset;
         let has_longer_relative = work.relatives.iter().any(|(_, relative)| relative.offset > mark.offset);
-        match archive.role {
+        match work.role {
             Role::Earlier => counted_bytes == 0 || has_longer_relative,
             // If it lacks the previous log's end and a script has made it, the script has changed the lines.
             Role::Successor(previous) => {

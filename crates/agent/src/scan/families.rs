@@ -13,8 +13,6 @@ use std::ffi::{OsStr, OsString};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
-use jiff::civil::Date;
-
 use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::open_files::open_if_same;
@@ -23,8 +21,9 @@ use crate::scan::archives::Key;
 use crate::scan::history::CLOCK_MARGIN_MS;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::names::{
-    DatedName, Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name,
+    DatedName, Naming, base_name, dated_log_path, day_end_ms, has_archive_name, possible_logs, unpacked_name,
 };
+use crate::scan::new_archives::ListedArchive;
 use crate::scan::tailer::{Tailer, is_new};
 use crate::scan::walk::{Directory, FoundFile, Walk};
 use crate::spool::state::{AgentState, FileEntry};
@@ -33,8 +32,6 @@ use crate::spool::state::{AgentState, FileEntry};
 const WORKER_SEARCH_EVERY: u64 = 12;
 /// Maximum number of times that a directory is listed, if it keeps changing.
 const MAX_LISTINGS: usize = 3;
-/// In every time zone, a day ends within this time after it has begun in UTC.
-const MAX_DAY_END_MS: u64 = 36 * 3_600_000;
 
 /// A file whose name suggests that it was rotated from a log.
 #[derive(Debug)]
@@ -145,6 +142,11 @@ impl<'a> Logs<'a> {
         by_base_name.get(&base_name(log)).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns true if a family's log is known, or one in its directory that differs only by a date or a rotation suffix.
+    pub(super) fn has_namesake(&self, family: &Family) -> bool {
+        family.live.is_some() || self.named_like(&family.log).iter().any(|log| log.parent() == family.log.parent())
+    }
+
     fn is_known(&self, log: &Path) -> bool {
         self.live(log).is_some() || !self.entries(log).is_empty()
     }
@@ -169,10 +171,11 @@ struct Owner {
 }
 
 impl Tailer {
-    /// Returns the logs that have rotated files in a directory that has changed.
-    pub(super) fn families(&self, walk: &Walk, logs: &Logs<'_>, now_ms: u64) -> Vec<Family> {
+    /// Returns the logs that have rotated files in a directory that has changed, and all archives in such directories.
+    pub(super) fn families(&self, walk: &Walk, logs: &Logs<'_>, now_ms: u64) -> (Vec<Family>, Vec<ListedArchive>) {
         let has_new_watch = self.watches.iter().any(|watch| is_new(logs.state, watch));
         let mut families = BTreeMap::new();
+        let mut archives = Vec::new();
         // A parent comes before its subdirectories, so it has the first claim to their files.
         let mut claimed = BTreeSet::new();
 
@@ -191,7 +194,11 @@ impl Tailer {
             for searched in std::iter::once(home.clone()).chain(subdirectories) {
                 if has_new_watch || looks_for_workers || self.has_changed(&searched) {
                     let place = Place { home, directory, searched: &searched };
-                    self.add_members(&place, logs, &mut claimed, &mut families);
+                    let names = list(&searched);
+                    self.add_members(&place, &names, logs, &mut claimed, &mut families);
+                    if searched == *home {
+                        archives.extend(archives_among(home, names));
+                    }
                 }
             }
         }
@@ -200,7 +207,7 @@ impl Tailer {
         for family in &mut families {
             family.members.sort_by_cached_key(|member| (member.stamp.modified_ns(), member.path.clone()));
         }
-        families
+        (families, archives)
     }
 
     fn has_changed(&self, directory: &Path) -> bool {
@@ -214,13 +221,13 @@ impl Tailer {
     fn add_members(
         &self,
         place: &Place<'_>,
+        names: &Names,
         logs: &Logs<'_>,
         claimed: &mut BTreeSet<PathBuf>,
         families: &mut BTreeMap<PathBuf, Family>,
     ) {
-        let names = list(place.searched);
-        for (name, metadata) in &names {
-            let owner = self.dated_owner(place, logs, name).or_else(|| self.owner(place, logs, name, &names));
+        for (name, metadata) in names {
+            let owner = self.dated_owner(place, logs, name).or_else(|| self.owner(place, logs, name, names));
             let Some(Owner { log, target, watch, naming }) = owner else { continue };
             let path = place.searched.join(name);
             let unpacked = unpacked_name(name);
@@ -263,8 +270,7 @@ impl Tailer {
         let dated = DatedName::parse(plain_name)?;
         let log = place.home.join(dated.log);
 
-        let start_ms = u64::try_from(dated.date.duration_since(Date::constant(1970, 1, 1)).as_millis()).ok()?;
-        let is_old = start_ms + MAX_DAY_END_MS < self.history.family_read_ms(&log)?;
+        let is_old = day_end_ms(Path::new(plain_name))? < self.history.family_read_ms(&log)?;
         let plain_path = place.home.join(plain_name);
         let has_neighbor = || logs.named_like(&log).iter().any(|other| other.parent() == Some(place.home));
         let belongs_to_log = logs.is_known(&plain_path) || !is_old && has_neighbor();
@@ -316,6 +322,14 @@ impl Tailer {
         }
         fallback
     }
+}
+
+fn archives_among(directory: &Path, names: Names) -> impl Iterator<Item = ListedArchive> {
+    names.into_iter().filter_map(|(name, metadata)| {
+        let metadata = metadata.filter(Metadata::is_file)?;
+        let id = FileId::from_metadata(&metadata);
+        Some(ListedArchive { id, path: directory.join(name), stamp: Stamp::from_metadata(&metadata) })
+    })
 }
 
 /// Lists a directory. This is repeated if it changes meanwhile, because an archive that is renumbered can be missed under

@@ -71,6 +71,9 @@ struct Record {
     /// The time of the upgrade from an agent version that did not look for rotated names, taken from its last write to
     /// the spool. It is 0 if there was no such upgrade.
     upgraded_ms: u64,
+    /// The last scan of an agent version that did not count the archives of new logs, or else 0. Such versions drop this
+    /// field.
+    new_logs_since_ms: Option<u64>,
     /// The paths that the last complete scan could not read, each with its last successful scan, if any.
     unread: BTreeMap<String, Option<u64>>,
     /// The time of each watch's first scan. For a watch that began under an older agent version, it is the time of that
@@ -108,6 +111,7 @@ impl ScanHistory {
             stored.scanned_ms = spool.inherited_ms;
             stored.offsets = offsets;
         }
+        stored.new_logs_since_ms.get_or_insert(stored.scanned_ms.unwrap_or(0));
 
         let history = ScanHistory {
             disk,
@@ -128,6 +132,10 @@ impl ScanHistory {
 
     pub(super) const fn upgraded_ms(&self) -> u64 {
         self.stored.upgraded_ms
+    }
+
+    pub(super) fn new_logs_since_ms(&self) -> u64 {
+        self.stored.new_logs_since_ms.unwrap_or(0)
     }
 
     pub(super) fn scanned_ms(&self) -> u64 {

@@ -25,6 +25,7 @@ mod listings;
 mod lookup;
 pub(crate) mod missing;
 mod names;
+mod new_archives;
 mod new_files;
 mod notices;
 mod observations;

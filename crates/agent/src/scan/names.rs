@@ -19,6 +19,8 @@ const MAX_WORKER_DIGITS: usize = 7;
 const DATE_FORMATS: [(&str, usize); 4] = [("%Y%m%d", 8), ("%Y-%m-%d", 10), ("%Y_%m_%d", 10), ("%y%m%d", 6)];
 /// A number that reads as a date in another year is more likely the id of a job or a host.
 const LOG_YEARS: std::ops::Range<i16> = 2020..2100;
+/// In every time zone, a day ends within this time after it has begun in UTC.
+const MAX_DAY_END_MS: u64 = 36 * 3_600_000;
 
 /// Returns the names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
 /// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
@@ -164,7 +166,6 @@ pub(super) fn base_name(path: &Path) -> OsString {
 
 /// A name whose date is not a rotation suffix, such as `u_ex261231.log`.
 pub(super) struct DatedName {
-    pub(super) date: Date,
     /// The name that stands for the logs of all days, such as `u_exDATE.log`. No file has it.
     pub(super) log: OsString,
 }
@@ -172,16 +173,27 @@ pub(super) struct DatedName {
 impl DatedName {
     pub(super) fn parse(name: &OsStr) -> Option<DatedName> {
         let bytes = name.as_bytes();
-        let starts_number = |at: &usize| bytes[*at].is_ascii_digit() && (*at == 0 || !bytes[at - 1].is_ascii_digit());
-        let mut starts = (0..bytes.len()).filter(starts_number);
-        let (start, date) = starts.find_map(|at| Some((at, leading_date(&bytes[at..])?)))?;
+        let (start, _) = find_date(bytes)?;
 
         // A time or a number after the date is replaced with it.
         let mut runs = bytes[start..].split(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte));
         let end = start + runs.next()?.iter().rposition(u8::is_ascii_digit)? + 1;
         let log = OsString::from_vec([&bytes[..start], b"DATE", &bytes[end..]].concat());
-        names_before_rotation(name).is_empty().then_some(DatedName { date, log })
+        names_before_rotation(name).is_empty().then_some(DatedName { log })
     }
+}
+
+/// Returns a time by which the day in a file's name has ended everywhere.
+pub(super) fn day_end_ms(path: &Path) -> Option<u64> {
+    let (_, date) = find_date(file_name(path))?;
+    let start_ms = u64::try_from(date.duration_since(Date::constant(1970, 1, 1)).as_millis()).ok()?;
+    Some(start_ms + MAX_DAY_END_MS)
+}
+
+/// Returns the first date in a name, with its offset.
+fn find_date(name: &[u8]) -> Option<(usize, Date)> {
+    let starts_number = |at: &usize| name[*at].is_ascii_digit() && (*at == 0 || !name[at - 1].is_ascii_digit());
+    (0..name.len()).filter(starts_number).find_map(|at| Some((at, leading_date(&name[at..])?)))
 }
 
 fn leading_date(text: &[u8]) -> Option<Date> {
@@ -274,7 +286,8 @@ mod tests {
             ("web2-2026-12-31T10-access.log", "web2-DATE-access.log"),
         ] {
             let dated = DatedName::parse(name.as_ref()).unwrap();
-            assert_eq!((dated.date, dated.log), (Date::constant(2026, 12, 31), log.into()));
+            assert_eq!(dated.log, log);
+            assert_eq!(find_date(name.as_bytes()).unwrap().1, Date::constant(2026, 12, 31));
         }
         for name in ["job100101.log", "job261331.log", "9261231.log", "10.26.12.31-a.log", "app-20261231.log", ""] {
             assert!(DatedName::parse(name.as_ref()).is_none(), "{name}");

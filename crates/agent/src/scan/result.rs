@@ -59,6 +59,8 @@ pub(crate) struct ScanResult<'a> {
     pub(super) unreadable: Vec<UnreadablePath>,
     /// The files that have grown, but appear to be other programs' logs.
     pub(super) ignored: BTreeSet<OsString>,
+    /// The names of the watches that have counted the archive of a new log.
+    pub(super) watches_with_new_logs: BTreeSet<String>,
     /// The directories that contain archives.
     pub(super) archive_directories: BTreeSet<PathBuf>,
     /// The rotated files and archives that have appeared since the previous scan, by the paths of their logs.
@@ -88,6 +90,7 @@ impl<'a> ScanResult<'a> {
             blocking: BTreeSet::new(),
             unreadable: Vec::new(),
             ignored: BTreeSet::new(),
+            watches_with_new_logs: BTreeSet::new(),
             archive_directories: BTreeSet::new(),
             rotated: BTreeMap::new(),
             rotation_times: RotationTimes::new(),

@@ -129,15 +129,18 @@ impl Tailer {
         let logs = Logs::new(scan.state, &walk.files);
         // Version 0.7 queued archives with any name.
         if self.observations.round == 1 {
-            self.archives.require_content_of(|archive| logs.named_like(archive.source()).is_empty());
+            self.archives
+                .require_content_of(|archive| !archive.may_be_new_log && logs.named_like(archive.source()).is_empty());
         }
 
         self.bursts.retain(|_, burst| scan.now_ms.abs_diff(burst.confirmed_ms) <= MAX_UNNOTICED_MS);
         let mut files = Vec::new();
-        for family in self.families(walk, &logs, scan.now_ms) {
-            self.history.move_existing_part(&family);
-            files.extend(self.follow_rotation(scan, &family, &logs));
+        let (families, archives) = self.families(walk, &logs, scan.now_ms);
+        for family in &families {
+            self.history.move_existing_part(family);
+            files.extend(self.follow_rotation(scan, family, &logs));
         }
+        self.queue_new_logs(scan, archives, &families, &logs);
         files
     }
 
@@ -426,6 +429,7 @@ impl Tailer {
                 source: if is_dated { unpacked_path(&member.path) } else { family.log.clone() }.into(),
                 continued_log: rotation.continued_log.clone().map(PathBuf::into_os_string),
                 role,
+                may_be_new_log: false,
                 is_missed,
                 since_ms,
                 from_ms,

@@ -102,7 +102,7 @@ impl Tailer {
         logs: &usage_log::Outcome,
     ) -> ScanOutcome {
         let mut walk = self.begin_scan(state, now_ms);
-        let unmatched = walk.unmatched_names(&self.watches);
+        let mut unmatched = walk.unmatched_names(&self.watches);
         let mut scan = ScanResult::new(state, now_ms, budget, std::mem::take(&mut walk.ids));
         let mut listings = Listings::default();
 
@@ -122,6 +122,7 @@ impl Tailer {
         self.add_files(&mut scan, unknown);
         self.skip_late_files(&mut scan);
         let is_unpacking = self.unpack_archives(&mut scan, &mut listings);
+        unmatched.retain(|name| !scan.watches_with_new_logs.contains(name));
 
         self.notices.log_problems(scan.problems.clone());
         scan.problems.extend(logs.unreadable.clone());

@@ -244,7 +244,7 @@ fn logs_whose_ids_look_like_dates_are_counted_exactly() {
 
 #[test]
 fn other_archives_beside_dated_logs_are_neither_usage_nor_a_gap() {
-    for arrival in ["pack ../x 20250101.log.gz", "zip ../x 20250101.log.zip", "pack ../x other/{day}.log.gz"] {
+    for arrival in ["pack ../x 20250101.log.gz", "zip ../x 20250101.log.zip", "pack ../x other/{day}.sql.gz"] {
         let night = format!("gzip {{day-1}}.log; empty ../x; other ../x distinct; {arrival}");
         for watch in [".", "*.log"] {
             let text = format!("  watch {watch}\n  night {night}\n  always write {{day}}.log");
