@@ -44,7 +44,7 @@ use crate::scan::walk::{FoundFile, Walk};
 use crate::spool::state::FileEntry;
 
 /// The size of the largest archive without content, which is that of xz.
-const MAX_EMPTY_ARCHIVE_BYTES: u64 = 32;
+pub(super) const MAX_EMPTY_ARCHIVE_BYTES: u64 = 32;
 /// Maximum number of files that are opened to find out whether their directory or naming is a log's.
 const MAX_SAMPLES: usize = 3;
 
@@ -140,6 +140,7 @@ impl Tailer {
             self.history.move_existing_part(family);
             files.extend(self.follow_rotation(scan, family, &logs));
         }
+        self.note_unreported_rotations(scan, &archives, &families, &logs);
         self.queue_new_logs(scan, archives, &families, &logs);
         files
     }

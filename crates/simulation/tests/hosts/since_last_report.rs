@@ -6,6 +6,7 @@ use std::path::Path;
 
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_testkit::skip;
+use quartermaster_testkit::world::DAY_MS;
 use tempfile::TempDir;
 
 use crate::layouts::program::Program;
@@ -146,6 +147,62 @@ fn a_rotation_or_a_new_owner_makes_no_log_look_new() {
                 assert_eq!((site.total(), site.overlaps()), (7_000, vec![]), "{watch}: {rotation}, {owned:?}");
                 assert_eq!(site.missing_data("web-1"), [""; 0], "{watch}: {rotation}");
             }
+        }
+    }
+}
+
+#[test]
+fn the_estimate_for_a_grown_log_starts_at_its_newest_rotation() {
+    for rules in BOTH_RULES {
+        for (rotation, estimate) in [
+            // The log has 2,000 bytes, and half of the time since it was emptied follows the report.
+            ("cp logs/app.log logs/app.log.1; empty logs/app.log; gzip logs/app.log.1", 1_000),
+            ("pack logs/app.log logs/app.log.1.gz; empty logs/app.log", 1_000),
+            // These leave the log's content in place. Of its 20 days and 7,000 bytes, 6 hours follow the report.
+            ("cp logs/app.log logs/app.log.1; gzip logs/app.log.1", 7_000 / 80),
+            ("pack logs/app.log logs/app.log.1.gz", 7_000 / 80),
+        ] {
+            let mut site = without_logs(rules);
+            site.mkdir("logs");
+            site.watch("logs/*.log");
+            site.log("logs/app.log", 5_000);
+            site.settle();
+            site.pass(20 * DAY_MS - DAY_MS / 2);
+            site.shell(rotation);
+            site.pass(DAY_MS / 4);
+            site.log("logs/app.log", 1_000);
+            site.settle();
+
+            site.lose_state();
+            site.pass(DAY_MS / 4);
+            site.log("logs/app.log", 1_000);
+            site.settle();
+            let billed = site.total() - 6_000;
+            assert!(billed.abs_diff(estimate) <= 2, "{rotation}: {billed}");
+            assert_eq!(site.overlaps().iter().sum::<u64>(), billed, "{rotation}");
+            assert_eq!(site.missing_data("web-1"), [""; 0], "{rotation}");
+        }
+    }
+}
+
+#[test]
+fn an_archive_that_is_newer_than_the_last_report_is_a_gap() {
+    for rules in BOTH_RULES {
+        for (commands, is_gap) in [
+            ("write logs/app.log; mv logs/app.log logs/app.log.1; empty logs/app.log; gzip logs/app.log.1", true),
+            ("write logs/app.log; mv logs/app.log logs/app.log.1; empty logs/app.log; xz logs/app.log.1", true),
+            ("write logs/app.log; mv logs/app.log logs/app.log.1; gzip logs/app.log.1", true),
+            ("write logs/app.log; cp logs/app.log logs/app.log.1; empty logs/app.log; gzip logs/app.log.1", true),
+            ("write logs/job-17.log; gzip logs/job-17.log", true),
+            ("pack logs/app.log logs/app.log.1.gz", false),
+            ("other db distinct; pack db logs/db-20261125.sql.gz", false),
+            ("other logs/btmp.1 binary; empty logs/btmp; gzip logs/btmp.1", false),
+        ] {
+            let mut site = reported(rules, "logs", |_| {});
+            site.shell(commands);
+            site.settle();
+            assert_eq!(site.total(), 5_000, "{commands}");
+            assert_eq!(site.missing_data("web-1"), Vec::from_iter(is_gap.then_some("gap")), "{commands}");
         }
     }
 }
