@@ -24,7 +24,7 @@ use crate::machine::{FileTimes, file_times, millis};
 pub(crate) const HEAD_BYTES: u64 = 1_024;
 /// Length of a log's prefix that is remembered separately. An older copy of the log that is restored later starts with
 /// this prefix, whereas a different log with the same header does not.
-const LONG_BYTES: u64 = 64 << 10;
+pub(crate) const LONG_BYTES: u64 = 64 << 10;
 /// The device number under which the content of deleted and truncated files is remembered. No real device has it.
 const NO_DEVICE: u64 = u64::MAX;
 /// The latest modification time, in the year 9999. A program can set any time, and sums of times must not overflow.
@@ -66,6 +66,12 @@ impl FileId {
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
     }
 
+    /// Returns the id under which it is stored that a copy may still turn out to be a log of its own.
+    pub(crate) fn of_probation(file: FileId) -> FileId {
+        let hash = sha256(&[b"probation", &file.device.to_le_bytes(), &file.inode.to_le_bytes()]);
+        FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
+    }
+
     /// Returns the id under which an archive is remembered once it has been dealt with. Renaming the archive, as from
     /// `app.log.1.gz` to `app.log.2.gz`, does not change the id.
     pub(crate) fn of_archive(file: FileId, stamp: &Stamp) -> FileId {
@@ -80,7 +86,7 @@ impl FileId {
         FileId { device: 0, inode }
     }
 
-    /// Returns true if this stands for remembered content, an archive or a link's target, not for a file.
+    /// Returns true if this stands for remembered content, an archive, a link's target or a probation, not for a file.
     pub(crate) const fn is_content(self) -> bool {
         self.device == NO_DEVICE
     }

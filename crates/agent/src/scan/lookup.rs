@@ -21,7 +21,7 @@ use std::io;
 use crate::files::file::{FileId, HEAD_BYTES, Mark, Stamp, bytes_at, common_length, is_prefix, is_restored};
 use crate::files::holes::{self, data_bytes};
 use crate::files::open_files::OpenFiles;
-use crate::files::watched::File;
+use crate::files::watched::{self, File};
 use crate::scan::contents::{Contents, MIN_COMPARED_BYTES};
 use crate::scan::decision::Overlap;
 use crate::scan::edits::Edit;
@@ -30,7 +30,7 @@ use crate::scan::result::ScanResult;
 use crate::scan::walk::FoundFile;
 use crate::spool::state::FileEntry;
 
-/// Maximum common prefix of two independent logs, in bytes. A longer one means that one log is a copy.
+/// The common prefix from which a file is taken for a copy, unless [`super::beginnings`] finds it to be a log of its own.
 const MAX_COMMON_PREFIX_BYTES: u64 = 4 << 10;
 
 /// An open file whose content has to be looked up.
@@ -119,6 +119,29 @@ impl<'a> Lookup<'a> {
         let mut originals = edit.replaced_contents(&candidates);
         originals.retain(|(_, original)| !self.was_refilled(original));
         edit.find_end(&originals)
+    }
+
+    /// Returns true if the file may be a version of an edited log, such as the result or a backup. That is the case if
+    /// content with the same head has been replaced, and no rotation explains that.
+    pub(super) fn may_be_edit(&self, contents: &Contents) -> bool {
+        if self.new.before.is_some() {
+            return false;
+        }
+
+        let scan = self.scan;
+        let is_edited = |original: &FileEntry| {
+            let log = original.origin();
+            original.mark.has_head(&self.head) && !scan.rotated.contains_key(log) && watched::metadata(log).is_ok()
+        };
+        let has_just_gone = |id: &&FileId| {
+            let was_there = scan.state.files.get(id).is_some_and(|before| before.gone_ms.is_none());
+            was_there && !scan.present.contains(id) || scan.remembered.contains(id)
+        };
+
+        // Content is already forgotten if the file in its place continues it.
+        let candidates = contents.candidates(self.new.found, Some(self.new.mark.head));
+        candidates.iter().filter(has_just_gone).any(|id| scan.file(*id).is_none_or(is_edited))
+            || self.edit().replaced_contents(&candidates).iter().any(|(_, original)| is_edited(original))
     }
 
     fn edit(&self) -> Edit<'_> {

@@ -13,6 +13,7 @@
 //! Start with `tailer`, which runs a scan. `docs/contributing/agent.md` follows one byte through the agent.
 
 pub(crate) mod archives;
+mod beginnings;
 mod contents;
 mod decision;
 mod edits;

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::files::file::{Comparison, FileId, Mark, growth};
 use crate::files::watched::File;
+use crate::scan::beginnings::{self, Beginning};
 use crate::scan::contents::Contents;
 use crate::scan::decision::{Age, Case, Decision, Facts, Overlap, Presence, Retry, decide};
 use crate::scan::existing::UncountedBytes;
@@ -86,8 +87,8 @@ impl Tailer {
     /// Adds one file, or returns when to try again.
     ///
     /// The method has three steps: find the counted content that the file shares the most with, [`decide`] what that
-    /// makes the file, and apply the decision. Shared bytes never count again. For example, if `app.log` is counted up
-    /// to byte 5,000:
+    /// makes the file, and apply the decision. Shared bytes do not count again, unless the two are separate logs with
+    /// equal [`beginnings`]. For example, if `app.log` is counted up to byte 5,000:
     ///
     /// | the new file | `app.log` | bytes that count | reported under |
     /// |---|---|---|---|
@@ -118,18 +119,38 @@ impl Tailer {
         // rotated copy that is still being written: unless it is recognized now, its remainder would count as growth.
         let may_be_unfinished_copy = !new.is_settled && rotated_log_path(&found.path) != found.path;
         let can_skip_lookup = age == Age::Skipped && !may_be_unfinished_copy;
-        let overlap = if new.mark.offset == 0 || can_skip_lookup {
-            Overlap::Nothing
-        } else {
-            Lookup::new(scan, &self.open_files, &new, is_second_pass)?.overlap(contents)?
+        let mut overlap = Overlap::Nothing;
+        let mut beginning = Beginning::Copied;
+        if new.mark.offset > 0 && !can_skip_lookup {
+            let lookup = Lookup::new(scan, &self.open_files, &new, is_second_pass)?;
+            overlap = lookup.overlap(contents)?;
+            if age == Age::Current {
+                beginning = beginnings::judge(scan, &new, overlap, || lookup.may_be_edit(contents));
+            }
+        }
+
+        let (overlap, own_offset) =
+            if beginning == Beginning::Own { (Overlap::Nothing, 0) } else { (overlap, new.own_offset()) };
+        let original = overlap.original().map_or(Presence::Absent, |id| scan.presence(id));
+        let facts = Facts { size: new.mark.offset, own_offset, overlap, original, age };
+        let decision = match decide(&facts) {
+            Ok(decision) => decision,
+            Err(retry) => return Ok(Attempt::Deferred(retry)),
         };
 
-        let original = overlap.original().map_or(Presence::Absent, |id| scan.presence(id));
-        let facts = Facts { size: new.mark.offset, own_offset: new.own_offset(), overlap, original, age };
-        match decide(&facts) {
-            Ok(decision) => self.apply(scan, &new, &facts, decision, contents),
-            Err(retry) => Ok(Attempt::Deferred(retry)),
+        let attempt = self.apply(scan, &new, &facts, decision, contents)?;
+        if matches!(attempt, Attempt::Added) {
+            beginnings::record(scan, found.id, beginning);
+            let is_twin = matches!(beginning, Beginning::Undecided { is_twin: true, .. });
+            let is_first_content = new.before.as_ref().is_none_or(FileEntry::is_empty);
+            if is_first_content
+                && (decision.case == Case::New || is_twin)
+                && !is_new(scan.state, &self.watches[found.watch])
+            {
+                scan.begun.insert(found.id);
+            }
         }
+        Ok(attempt)
     }
 
     /// Takes the fingerprints of a file. Returns `None` if it changes too fast for that.

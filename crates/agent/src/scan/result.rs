@@ -51,6 +51,8 @@ pub(crate) struct ScanResult<'a> {
     pub(crate) truncated: BTreeMap<FileId, Stamp>,
     /// Files that exist, under any name.
     pub(crate) present: BTreeSet<FileId>,
+    /// The logs that have got their first content since the previous scan of their watch.
+    pub(super) begun: BTreeSet<FileId>,
     /// Paths that could not be read, and why.
     pub(super) problems: BTreeMap<PathBuf, String>,
     /// The paths in `problems` that keep a watch (a configured path or pattern) from matching any file.
@@ -86,6 +88,7 @@ impl<'a> ScanResult<'a> {
             remembered: BTreeSet::new(),
             truncated: BTreeMap::new(),
             present,
+            begun: BTreeSet::new(),
             problems: BTreeMap::new(),
             blocking: BTreeSet::new(),
             unreadable: Vec::new(),
@@ -160,9 +163,18 @@ impl<'a> ScanResult<'a> {
     /// Removes an entry. A file behind a symbolic link has a second entry with its real path, which is removed too.
     pub(crate) fn forget(&mut self, id: FileId) {
         self.changed.insert(id, None);
+        self.end_probation(id);
         let link_target = FileId::of_link_target(id);
         if self.file(link_target).is_some() {
             self.changed.insert(link_target, None);
+        }
+    }
+
+    /// Removes a file's [probation](super::beginnings), if it has one.
+    pub(super) fn end_probation(&mut self, id: FileId) {
+        let probation = FileId::of_probation(id);
+        if self.file(probation).is_some() {
+            self.changed.insert(probation, None);
         }
     }
 

@@ -68,7 +68,7 @@ fn copies_do_not_count_whatever_they_are_called_and_wherever_they_lie() {
         "app (1).log",
     ];
     for name in names {
-        let (mut fixture, size) = counted(200);
+        let (mut fixture, size) = counted(2_000);
         fixture.append("app.log", &lines(3));
         fixture.copy("app.log", name);
         assert_eq!(fixture.finish(), size + 105, "{name}");

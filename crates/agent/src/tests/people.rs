@@ -1,5 +1,7 @@
 //! Property test: whatever people do with log files, at random, the count equals the bytes that programs wrote.
+//! Only a copy that is continued may count in full.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use proptest::prelude::*;
@@ -81,11 +83,15 @@ fn act() -> impl Strategy<Value = Act> {
 struct World {
     fixture: Fixture,
     written: u64,
+    /// The bytes that continued copies share with their originals, if they may be taken for logs with equal beginnings.
+    ambiguous: u64,
     /// Where the program that does not append writes next.
     end: u64,
     /// Rotated logs, and copies that were made by hand.
     rotated: Vec<String>,
     copies: Vec<String>,
+    /// The sizes of the copies that have not been continued.
+    unchanged: BTreeMap<String, u64>,
     names: usize,
     writes: usize,
 }
@@ -94,7 +100,17 @@ impl World {
     fn new() -> World {
         let fixture = Fixture::new();
         fs::create_dir(fixture.log("web")).expect("a directory");
-        World { fixture, written: 0, end: 0, rotated: Vec::new(), copies: Vec::new(), names: 0, writes: 0 }
+        World {
+            fixture,
+            written: 0,
+            ambiguous: 0,
+            end: 0,
+            rotated: Vec::new(),
+            copies: Vec::new(),
+            unchanged: BTreeMap::new(),
+            names: 0,
+            writes: 0,
+        }
     }
 
     fn exists(&self, name: &str) -> bool {
@@ -180,10 +196,12 @@ impl World {
                     [(".worker.log.X", ""), ("saved-", ".txt"), ("copy-", "/worker.log"), ("x", "~")][name];
                 let name = self.fresh(before, after);
                 self.fixture.copy(LOGS[log], &name);
+                self.unchanged.insert(name.clone(), fs::metadata(self.fixture.log(&name)).expect("copied").len());
                 self.copies.push(name);
             }
             Act::WriteCopy { index, count } if index < self.copies.len() => {
                 let name = self.copies[index].clone();
+                self.ambiguous += self.unchanged.remove(&name).unwrap_or(0);
                 self.write(&name, count);
             }
             Act::Backup { log } => self.fixture.copy(LOGS[log], &format!("../backup/{}", LOGS[log])),
@@ -236,6 +254,8 @@ proptest! {
         for act in &acts {
             world.act(act);
         }
-        prop_assert_eq!(world.fixture.finish(), world.written);
+        let counted = world.fixture.finish();
+        let expected = world.written..=world.written + world.ambiguous;
+        prop_assert!(expected.contains(&counted), "{counted} is not in {expected:?}");
     }
 }
