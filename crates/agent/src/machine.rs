@@ -27,6 +27,10 @@ pub trait Machine {
     fn uptime_ms(&self) -> u64 {
         self.now_ms()
     }
+    /// Returns the content of `/etc/machine-id`.
+    fn id(&self) -> String {
+        String::new()
+    }
     fn file_times(&self, metadata: &Metadata) -> FileTimes;
     /// Returns true if the agent may open a watched file. Real permissions would not stop a test that runs as root.
     fn may_read(&self, path: &Path) -> bool;
@@ -76,7 +80,7 @@ pub(crate) fn file_times(metadata: &Metadata) -> FileTimes {
 /// Returns the id of the operating system's installation, which differs between machines that were started from one
 /// image. It is empty if there is none, as in most containers.
 pub(crate) fn machine_id() -> String {
-    std::fs::read_to_string("/etc/machine-id").unwrap_or_default()
+    simulated(|machine| machine.id()).unwrap_or_else(|| std::fs::read_to_string("/etc/machine-id").unwrap_or_default())
 }
 
 pub(crate) fn random() -> Uuid {

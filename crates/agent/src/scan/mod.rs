@@ -38,7 +38,7 @@ mod tracked_files;
 mod unreadable;
 mod unreported;
 pub(crate) mod usage_log;
-mod walk;
+pub(crate) mod walk;
 
 /// Maximum size of a report in a request, in bytes; several fit into the largest request that a node accepts.
 pub(crate) const MAX_REPORT_BYTES: u64 = 192 << 10;

@@ -11,6 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -135,6 +136,20 @@ pub(crate) fn walk(watches: &[Watch]) -> Walk {
         walk.add(found);
     }
     walk
+}
+
+/// Returns the top directory of each file system on which a watch looks for files.
+pub(crate) fn volumes(watch: &Watch) -> Vec<fs::Metadata> {
+    let mut volumes = BTreeMap::new();
+    for path in walk(std::slice::from_ref(watch)).directories.keys() {
+        let Ok(directory) = watched::metadata(path) else { continue };
+        let device = directory.dev();
+        volumes.entry(device).or_insert_with(|| {
+            let above = path.ancestors().map_while(|path| watched::metadata(path).ok());
+            above.take_while(|above| above.dev() == device).last().unwrap_or(directory)
+        });
+    }
+    volumes.into_values().collect()
 }
 
 impl Walk {

@@ -351,5 +351,7 @@ predicates! {
         keeps_slaves_of_dead_pools,
         /// A report without a time counts on the day of the cluster's time, even if a later day is already open.
         dates_reports_by_cluster_time,
+        /// Existing content is a possible overlap with any epoch of another state directory that has one of its watches.
+        compares_single_watches,
     }
 }

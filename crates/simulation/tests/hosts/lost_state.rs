@@ -85,6 +85,8 @@ fn jobs_that_share_a_slave_or_a_host_are_billed_in_full() {
             site.create_job("first", 700);
             site.create_job("second", 300);
             for (host, directory) in [("node-1", "first"), (second_host, second_directory)] {
+                // Machines from one disk image have equal directories, and differ only in their names and ids.
+                site.hosts[0].machine.id.replace(host.to_owned());
                 site.hosts[0].settings["host"] = json!(host);
                 site.watch(directory);
                 site.settle();

@@ -20,6 +20,7 @@ pub(crate) struct SimulatedMachine {
     pub(crate) shipper: RefCell<Shipper>,
     /// The last time at which the times of a file were read, as they are in each scan.
     pub(crate) scanned_ms: Cell<u64>,
+    pub(crate) id: RefCell<String>,
     random: RefCell<Rng>,
     times_by_inode: RefCell<BTreeMap<u64, FileTimes>>,
     /// The directories whose files the agent may not open.
@@ -32,6 +33,7 @@ impl SimulatedMachine {
             cluster: cluster.clone(),
             shipper: Shipper::new(cluster.now_ms()).into(),
             scanned_ms: Cell::new(0),
+            id: RefCell::default(),
             random: random.into(),
             times_by_inode: RefCell::default(),
             private: RefCell::default(),
@@ -106,6 +108,10 @@ impl SimulatedMachine {
 impl Machine for SimulatedMachine {
     fn now_ms(&self) -> u64 {
         self.cluster.now_ms()
+    }
+
+    fn id(&self) -> String {
+        self.id.borrow().clone()
     }
 
     /// A directory in which nothing was created has no times, and appears to be older than any scan.

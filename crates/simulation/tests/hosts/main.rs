@@ -17,6 +17,7 @@ mod logs;
 mod lost_state;
 mod machine;
 mod scenarios;
+mod shared_watches;
 mod shipper;
 mod since_last_report;
 mod site;

@@ -260,7 +260,11 @@ fn relevant_part(state: &State, mut notice: Notice) -> Option<Notice> {
     if notice.kind == NoticeKind::ExistingContent {
         let NoticeKey { slave, since, subject } = &notice.key;
         let epochs = &state.slaves.get(slave)?.epochs;
-        let may_overlap = |name: &str| !state.rules.compares_watch_hashes() || watch_hash::may_overlap(name, subject);
+        let may_overlap = |name: &str| {
+            !state.rules.compares_watch_hashes()
+                || watch_hash::may_overlap(name, subject)
+                || state.rules.compares_single_watches() && watch_hash::shares_watch(name, subject)
+        };
         if !epochs.iter().any(|epoch| epoch.name != *subject && epoch.last >= *since && may_overlap(&epoch.name)) {
             return None;
         }
