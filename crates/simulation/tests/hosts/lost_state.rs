@@ -202,6 +202,10 @@ fn a_file_that_has_grown_since_the_last_report_is_split_and_listed() {
         let estimate = site.total() - 6_000;
         assert!(estimate.abs_diff(7_000 / 4) <= 1, "{estimate}");
         assert_eq!(site.overlaps(), [estimate]);
+
+        let statement = site.ask("GET statement?period=recent", Value::Null);
+        let problem = statement["tasks"][0]["problem"].as_str().unwrap();
+        assert!(problem.contains("may be counted twice") && problem.contains("too low"), "{problem}");
     }
 }
 

@@ -97,7 +97,11 @@ fn of_entry(state: &State, entry: &Entry<'_>) -> (String, Vec<Step>) {
             (format!("Slave {name} lacks data for {dates}: {cause}."), repair_loss(state, entry, &shortfall))
         }
         EntryKind::Overlap { bytes } => {
-            let problem = format!("Up to {} of slave {name} may be counted twice on {dates}.", human(bytes));
+            let problem = format!(
+                "Up to {} of slave {name} may be counted twice on {dates}. If its agent has estimated the usage, that \
+                 can also be too low.",
+                human(bytes)
+            );
             (problem, compare_and_set(state, entry, "Compare that day with its others."))
         }
         EntryKind::Refusal(_) => {
