@@ -202,7 +202,7 @@ impl Drop for WorkDir {
 }
 
 /// A backup whose checksums and signature are correct.
-struct VerifiedBackup {
+pub(super) struct VerifiedBackup {
     head: Head,
     /// An error if the backup is too new for this build to load.
     loaded: Result<(), BackupError>,
@@ -210,7 +210,7 @@ struct VerifiedBackup {
 
 /// Verifies a backup by unpacking and loading it; errors refer to it as `name`. It is unpacked next to `file`, where it
 /// is most likely to fit, or in the system's temporary directory if that fails.
-async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<VerifiedBackup, Failure> {
+pub(super) async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<VerifiedBackup, Failure> {
     let file = file.to_owned();
     let name = name.to_owned();
     blocking(move || {

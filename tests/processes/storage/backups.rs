@@ -325,3 +325,29 @@ fn agents_resend_usage_that_a_restore_lost() {
     cluster.restart(0);
     wait_until_counted(&cluster, &agent);
 }
+
+#[test]
+fn a_restore_takes_the_latest_intact_backup_unless_told_to_go_back() {
+    let cluster = Cluster::start(1);
+    let dir = cluster.path("saved");
+    fs::create_dir(&dir).unwrap();
+    for (sequence, name) in (1..).zip(["c-first", "a-second", "b-third"]) {
+        report(&cluster, [sequence].into_iter());
+        cluster.run(&format!("backup save saved/{name}")).succeeds();
+    }
+    let third = fs::read(dir.join("b-third")).unwrap();
+    fs::write(dir.join("b-third"), &third[..third.len() / 2]).unwrap();
+
+    let nodes = ["r1", "r2", "r3", "r4"].map(|name| cluster.new_node(name));
+    restore(&cluster, &dir.join("c-first"), &nodes[0]).run().exits(6).prints("a-second is from").prints("--older");
+    restore(&cluster, &dir.join("c-first"), &nodes[0]).arg("--older").run().succeeds().prints("Backup time");
+    restore(&cluster, &dir.join("a-second"), &nodes[1]).run().succeeds().prints("skipping a later backup");
+    restore(&cluster, &dir, &nodes[2]).run().succeeds().prints("saved/a-second");
+
+    // Another cluster's backup is no later one, but makes the directory ambiguous.
+    let other = Cluster::start(1);
+    report(&other, 1..20);
+    other.run(&format!("backup save {}", dir.join("other").display())).succeeds();
+    restore(&cluster, &dir, &nodes[3]).run().exits(6).prints("several clusters");
+    restore(&cluster, &dir.join("a-second"), &nodes[3]).run().succeeds();
+}

@@ -3,6 +3,7 @@
 pub(crate) mod cert;
 mod hosts;
 pub(crate) mod init;
+mod latest_backup;
 mod lookup;
 mod next_step;
 pub(crate) mod prepare;

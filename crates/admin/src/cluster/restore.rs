@@ -21,8 +21,8 @@ use quartermaster_system::room::Keep;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use super::hosts;
 use super::next_step::NewNode;
+use super::{hosts, latest_backup};
 use crate::exit::failure;
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, ServerCommand, backup, blocking, files};
@@ -40,7 +40,7 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Restore {
-    /// Backup file
+    /// Backup file, or a directory from which to take the latest one
     file: PathBuf,
     /// The node's data directory; must be empty or not exist
     #[arg(long, value_name = "DIR")]
@@ -63,25 +63,32 @@ pub(crate) struct Restore {
     /// Revoke all tokens and logins; otherwise those that were revoked after the backup become valid again
     #[arg(long)]
     end_tokens: bool,
+    /// Restore this file although a later backup of its cluster lies beside it
+    #[arg(long)]
+    older: bool,
 }
 
-const FIELDS: [Field; 6] = [
+const FIELDS: [Field; 8] = [
     ("Cluster", "/cluster_id", Kind::Plain),
     ("Restored from", "/restored_from", Kind::Plain),
     ("Last record", "/seq", Kind::Plain),
+    ("Backup", "/file", Kind::Plain),
+    ("Backup time", "/time", Kind::ExactTime),
     ("Node", "/node", Kind::Plain),
     ("Data", "/data_dir", Kind::Plain),
     ("Hosts", "/hosts", Kind::Plain),
 ];
 
 impl ServerCommand for Restore {
-    async fn run(self, context: &Context) -> Result<(), Failure> {
+    async fn run(mut self, context: &Context) -> Result<(), Failure> {
         check_name("--node-name", &self.node_name).map_err(failure)?;
         check_peer(&self.peer).map_err(failure)?;
         let hosts = certificate_hosts(self.hosts.clone(), &self.api).map_err(failure)?;
         let authority = ClusterCa::load(&self.operator_dir)?;
         // A backup from before the CA was replaced is verified with the old CA, given with --ca.
         let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
+
+        self.file = latest_backup::choose(&self.file, self.older, &trusted).await?;
 
         let end_tokens = self.end_tokens;
         let data_dir = self.data_dir.clone();
@@ -190,7 +197,7 @@ impl Restore {
         Ok(json!({
             "cluster_id": node_file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
             "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": node_id,
-            "data_dir": dir, "answering": answering, "hosts": hosts,
+            "data_dir": dir, "answering": answering, "hosts": hosts, "file": self.file.to_string_lossy(),
         }))
     }
 }
