@@ -20,6 +20,7 @@ use quartermaster_client::{
 use quartermaster_presentation::health::option;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
+use super::ambiguity::Rivals;
 use super::contexts::{self, ADDR_VARIABLE, Contexts, SavedLogin, Switch};
 use super::exit::Cause;
 use super::{Failure, print, prompt};
@@ -38,7 +39,7 @@ const SAVE_MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) enum Purpose {
     /// Signs in, and may name a context that does not exist yet.
     Login,
-    /// Deals with seats. A batch job follows the current context, because it must not fail for lack of a name.
+    /// Reads seats, or deals with its own. A batch job follows the current context, because it must not fail for lack of a name.
     Seats,
     Other,
 }
@@ -98,6 +99,9 @@ pub struct ClientOptions {
     /// The name and content of the context that provides defaults for these options.
     #[arg(skip)]
     stored: Option<(String, SavedLogin)>,
+    /// The other logins that the command could mean. They only matter once it connects.
+    #[arg(skip)]
+    rivals: Option<Rivals>,
     /// The members that all clients of the command know, if it may fail over to them.
     #[arg(skip)]
     members: Option<Discovery>,
@@ -124,7 +128,7 @@ impl ClientOptions {
         }
 
         if purpose != Purpose::Seats && given.is_empty() && self.context_name().is_none() && prompt::is_unattended() {
-            contexts.check_unambiguous()?;
+            self.rivals = Rivals::of(&contexts);
         }
 
         let nodes = contexts::normalize(given.iter().map(String::as_str));
@@ -551,6 +555,10 @@ impl ClientOptions {
     }
 
     fn config_with(&self, credential: Credential) -> Result<ClientConfig, Failure> {
+        if let Some(rivals) = self.rivals.as_ref().filter(|_| self.given_nodes().is_empty()) {
+            rivals.check()?;
+        }
+
         let ca_pem = self.ca_pem()?;
         let mut nodes = self.given_nodes();
         if nodes.is_empty() {

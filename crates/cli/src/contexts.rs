@@ -63,6 +63,8 @@ pub(super) struct SavedLogin {
     pub(super) discovery: Option<Switch>,
     /// The members that were last discovered. Versions before 0.7 drop this and `discovery` when they change the file.
     pub(super) members: Option<Members>,
+    /// The cluster's id at the login. Versions before 0.14 drop it.
+    pub(super) cluster_id: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
@@ -91,6 +93,11 @@ impl SavedLogin {
         let proxy = self.proxy.as_deref().map(Proxy::new).transpose()?;
         let client = Client::with_server_name(config, proxy, self.tls_server_name.as_deref())?;
         Ok(client.with_discovery(Discovery::new(self.members.clone())))
+    }
+
+    /// Returns the last known id of the login's cluster. The members have a new one after a restore.
+    pub(super) fn cluster_id(&self) -> Option<&str> {
+        self.members.as_ref().map(|members| members.cluster_id.as_str()).or(self.cluster_id.as_deref())
     }
 
     /// Returns true if there is a token that has not expired.
@@ -194,21 +201,6 @@ impl Contexts {
     fn write(&self, path: &Path) -> Result<(), Failure> {
         let text = toml::to_string_pretty(self).map_err(|error| Failure::failed(error.to_string()))?;
         replace(path, &text).map_err(|error| files::cannot_write(path, &error))
-    }
-
-    /// Fails if a script could mean one of several logins, because the current one changes with every sign-in. Plain
-    /// HTTP only reaches a node on this machine, such as a demo, so those logins do not count.
-    pub(super) fn check_unambiguous(&self) -> Result<(), Failure> {
-        let counts =
-            |stored: &SavedLogin| stored.is_signed_in() && stored.addr.iter().any(|url| url.starts_with("https:"));
-        let names: Vec<&str> =
-            self.by_name.iter().filter(|(_, stored)| counts(stored)).map(|(name, _)| &**name).collect();
-        if names.len() < 2 {
-            return Ok(());
-        }
-        let message =
-            format!("without a terminal, the command must name one of the saved logins: {}", names.join(", "));
-        Err(Failure::usage(message).hint(format!("add --context NAME, or set {CONTEXT_VARIABLE}")))
     }
 
     /// Returns the context that commands use in this shell when no flag selects one.

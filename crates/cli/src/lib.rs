@@ -10,6 +10,7 @@
 pub(crate) mod account;
 pub(crate) mod accounting;
 mod agent;
+mod ambiguity;
 mod as_of;
 mod bench;
 mod cluster;
@@ -350,7 +351,7 @@ impl<S: Server> Cli<S> {
 
         let purpose = match command {
             Command::Login(_) => Purpose::Login,
-            Command::Seat(_) => Purpose::Seats,
+            Command::Seat(ref seat) if !seat.affects_others() => Purpose::Seats,
             _ => Purpose::Other,
         };
         let client = if command.uses_saved_login() { client.with_context(purpose)? } else { client };

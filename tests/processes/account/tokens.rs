@@ -48,6 +48,9 @@ fn login_revokes_the_previous_token_unless_it_was_exported() {
     assert!(on_terminal(&cluster, &login("")).contains("the previous token stays valid"));
     cluster.anonymous("logout").run().succeeds();
     assert_eq!(listed(&cluster, 0, "label"), ["piped", "file", "json"]);
+
+    cluster.anonymous(&login(" --out program")).run().succeeds();
+    assert_eq!(listed(&cluster, 0, "label").last().unwrap(), "");
 }
 
 #[test]
@@ -167,6 +170,43 @@ fn an_expiring_token_has_a_metric_and_an_expired_one_a_clear_error() {
 }
 
 #[test]
+fn signing_in_again_ends_the_warning_about_the_expired_login_only() {
+    require!(Faketime);
+
+    let mut cluster = Cluster::start(1);
+    let login = as_admin(&cluster, "login --label laptop --ttl 31d");
+    cluster.anonymous(&login).run().succeeds();
+    cluster.run("token create --label program --ttl 31d --out program").succeeds();
+    let go_to = |cluster: &mut Cluster, days| {
+        cluster.nodes[0].stop();
+        cluster.nodes[0].days_ahead = days;
+        cluster.restart(0);
+        cluster.anonymous(&as_admin(cluster, "settings set --silent-after 2h")).run().succeeds();
+    };
+    let tokens = |cluster: &Cluster, field: &str| {
+        let page = cluster.anonymous(&as_admin(cluster, "token list -o json")).run().json();
+        let labeled = page["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|one| one["label"] == "laptop" || one["label"] == "program");
+        Vec::from_iter(labeled.map(|one| one[field].clone()))
+    };
+
+    go_to(&mut cluster, 30);
+    cluster.anonymous("whoami").clock_offset("+30d").run().succeeds();
+    cluster.anonymous("whoami --token-file program").clock_offset("+30d").run().succeeds();
+    wait_for("both uses are recorded", || {
+        if tokens(&cluster, "last_used").contains(&Value::Null) { Err("not yet".to_owned()) } else { Ok(()) }
+    });
+
+    go_to(&mut cluster, 32);
+    assert_eq!(tokens(&cluster, "label"), ["laptop", "program"]);
+    cluster.anonymous(&login).clock_offset("+32d").run().succeeds();
+    assert_eq!(tokens(&cluster, "label"), ["program", "laptop"]);
+}
+
+#[test]
 fn an_expired_stored_login_is_reported_as_expired() {
     let cluster = Cluster::start(1);
     let context = format!(
@@ -193,7 +233,7 @@ fn a_script_with_several_logins_must_name_its_cluster() {
         format!("[contexts.{name}]\naddr = ['{addr}']\n{login}\n")
     };
     let save = |year| {
-        let remote = context("eu", "https://127.0.0.1:1", 2200) + &context("test", "https://127.0.0.1:2", year);
+        let remote = context("eu", "https://127.0.0.1:1", year) + &context("demo", "http://127.0.0.1:2", 2200);
         fs::write(&file, format!("current = 'dev'\n{}{remote}", context("dev", &cluster.nodes[0].url(), 2200)))
             .unwrap();
     };
@@ -202,7 +242,10 @@ fn a_script_with_several_logins_must_name_its_cluster() {
     save(2020);
     run("pool list").succeeds();
     save(2200);
-    run("pool list").exits(2).prints_to_stderr("saved logins: eu, test");
+    for line in ["pool list", "seat rules sim --deny user:ann", "backup save test.backup"] {
+        run(line).exits(2).prints_to_stderr("saved logins: dev, eu");
+    }
+    run("report verify missing.tar").does_not_print("saved logins");
     run("status --check").exits(3).prints("saved logins");
     for line in ["pool list --context dev", &format!("pool list --addr {}", cluster.nodes[0].url()), "seat list"] {
         run(line).succeeds();

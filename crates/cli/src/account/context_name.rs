@@ -30,12 +30,7 @@ pub(super) struct KeptContext {
 
 impl Naming {
     /// Checks each context that the login would replace, until it finds one that it may replace or a name that is free.
-    pub(super) async fn new(
-        context: &Context,
-        client: &Client,
-        login: &SavedLogin,
-        cluster: Option<&Cluster>,
-    ) -> Naming {
+    pub(super) async fn new(context: &Context, login: &SavedLogin, cluster: Option<&Cluster>) -> Naming {
         let mut naming = Naming { cluster_name: cluster.map(|cluster| cluster.name.clone()), kept: Vec::new() };
         if context.client.context_name().is_some() {
             return naming;
@@ -44,8 +39,8 @@ impl Naming {
         // An unreadable file is reported when the login is stored.
         let contexts = Contexts::read().unwrap_or_default();
         while let Some((name, old)) = contexts.by_name.get_key_value(&naming.choose(&contexts, login))
-            && let Some(new_id) = cluster_id(client, login, cluster).await
-            && let Some(node) = find_other_cluster(old, &new_id, context.client.timeout()).await
+            && let Some(new_id) = login.cluster_id()
+            && let Some(node) = find_other_cluster(old, new_id, context.client.timeout()).await
         {
             naming.kept.push(KeptContext { name: name.clone(), node });
         }
@@ -82,7 +77,7 @@ impl Naming {
 
 /// Returns the id of the new login's cluster. It needs a request only if the user may not see the cluster, and no
 /// members were discovered.
-async fn cluster_id(client: &Client, login: &SavedLogin, cluster: Option<&Cluster>) -> Option<String> {
+pub(super) async fn cluster_id(client: &Client, login: &SavedLogin, cluster: Option<&Cluster>) -> Option<String> {
     if let Some(cluster) = cluster {
         return Some(cluster.cluster_id.clone());
     }

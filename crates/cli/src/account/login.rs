@@ -9,13 +9,13 @@
 use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
-use quartermaster_client::types::{Identity, Page, Token};
+use quartermaster_client::types::{Identity, Page, Timestamp, Token};
 use quartermaster_client::{Client, ClientError, Discovery, Request};
 use quartermaster_core::domain::account::token_use::LOGIN_LABEL;
 use quartermaster_presentation::health::with_name;
 use serde_json::{Value, json};
 
-use super::context_name::{KeptContext, Naming};
+use super::context_name::{KeptContext, Naming, cluster_id};
 use super::token;
 use crate::contexts::{CONTEXT_VARIABLE, Contexts, SavedLogin, is_shell_pinned, missing, variable};
 use crate::print::{Field, Kind, plain};
@@ -102,7 +102,8 @@ impl Login {
             return context.out.either(&json!(self.token.request(context, &client).await?.facts), String::new);
         }
 
-        if self.token.label.is_empty() {
+        // A token in a file is for a program, whose lockout must cause a warning. This label would end that.
+        if self.token.label.is_empty() && self.token.out.is_none() {
             LOGIN_LABEL.clone_into(&mut self.token.label);
         }
 
@@ -124,15 +125,16 @@ impl Login {
             members: options.members().and_then(Discovery::members),
             ..SavedLogin::default()
         };
-        let naming = Box::pin(Naming::new(context, &client, &login, cluster.as_ref())).await;
+        let login = SavedLogin { cluster_id: cluster_id(&client, &login, cluster.as_ref()).await, ..login };
+        let naming = Box::pin(Naming::new(context, &login, cluster.as_ref())).await;
 
         // If the user has signed in with a restricted token, no new token can be created, so the given one is saved.
         if self.token.out.is_none()
             && let Ok(Some(given)) = own_restricted_token(&client, &identity).await
         {
             let token = client.bearer().map(|token| token.expose().to_owned());
-            let login = SavedLogin { token, expires: given.expires, ..login };
-            announce(context, &user, store(context, login, &naming)?).await;
+            let login = SavedLogin { token, expires: fixed_expiry(&given), ..login };
+            announce(context, &client, &user, store(context, login, &naming)?).await;
             return self.describe_given_token(context, &given);
         }
 
@@ -153,7 +155,7 @@ impl Login {
         let is_private = std::io::stdout().is_terminal() && self.token.out.is_none();
         let login = SavedLogin {
             token: Some(created.token.clone()),
-            expires: facts.expires,
+            expires: fixed_expiry(&facts),
             is_private,
             is_created: true,
             ..login
@@ -172,7 +174,7 @@ impl Login {
         };
 
         match stored {
-            Ok(outcome) => announce(context, &user, outcome).await,
+            Ok(outcome) => announce(context, client, &user, outcome).await,
             Err(failure) if self.token.out.is_none() => {
                 return Err(new_credential::revoke_token(client, facts.id, failure).await);
             }
@@ -192,6 +194,11 @@ impl Login {
         }
         context.out.either(&json!(given), String::new)
     }
+}
+
+/// Returns a token's expiry, unless its use postpones that.
+fn fixed_expiry(token: &Token) -> Option<Timestamp> {
+    token.expires.filter(|_| token.renews_for_ms.is_none())
 }
 
 /// Warns of discovered members that cannot be used.
@@ -215,11 +222,27 @@ async fn own_restricted_token(client: &Client, identity: &Identity) -> Result<Op
 }
 
 /// Prints the result of [`store`], and revokes the login that it replaced.
-async fn announce(context: &Context, user: &str, outcome: StoreOutcome) {
+async fn announce(context: &Context, client: &Client, user: &str, outcome: StoreOutcome) {
     let StoreOutcome { mut lines, replaced } = outcome;
     lines[0].insert_str(0, &format!("signed in as {user}; "));
     lines.iter().for_each(|line| context.out.say(line));
-    revoke_replaced(context, replaced).await;
+    match replaced {
+        Some(replaced) if replaced.is_signed_in() => revoke_replaced(context, &replaced).await,
+        // An expired token that is still listed only causes a warning, which also ends by itself.
+        Some(replaced) if replaced.user == user => drop(revoke_expired(client, &replaced).await),
+        _ => {}
+    }
+}
+
+/// Revokes the expired token of a replaced login. It authenticates nothing any more, so its expiry has to identify it.
+async fn revoke_expired(client: &Client, replaced: &SavedLogin) -> Result<(), ClientError> {
+    let Some(expires) = replaced.expires else { return Ok(()) };
+    let list = Request::tokens().query("user", &replaced.user).query("all", true);
+    let tokens: Page<Token> = client.send(list).await?.read()?;
+    if let Some(token) = tokens.items.iter().find(|token| token.expires == Some(expires)) {
+        client.revoke_token(token.id).await?;
+    }
+    Ok(())
 }
 
 /// Checks that a node responds, so that nobody types a password only to learn that the address is wrong.
@@ -287,9 +310,8 @@ fn switch(contexts: &mut Contexts, name: &str) -> String {
 
 /// Revokes the token of a replaced login, unless a script may have a copy. The request goes only to the token's
 /// own addresses, which may be those of another cluster.
-async fn revoke_replaced(context: &Context, replaced: Option<SavedLogin>) {
+async fn revoke_replaced(context: &Context, replaced: &SavedLogin) {
     const SEE: &str = "see quartermaster token list";
-    let Some(replaced) = replaced.filter(SavedLogin::is_signed_in) else { return };
     if !replaced.is_private {
         return context.out.say(&format!("the previous token stays valid, because it may be in use elsewhere; {SEE}"));
     }

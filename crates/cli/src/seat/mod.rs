@@ -262,6 +262,12 @@ const DAYS: [Field; 12] = [
 ];
 
 impl SeatCommand {
+    /// Returns true if the command changes rules, or the seats of other users.
+    pub(crate) const fn affects_others(&self) -> bool {
+        use SeatCommand::{Bind, Cancel, Limit, Release, Reserve, Rules, Unbind};
+        matches!(self, Release { .. } | Cancel(_) | Reserve { .. } | Limit(_) | Rules(_) | Bind(_) | Unbind { .. })
+    }
+
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let out = context.out;
         match self {
