@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use serde_json::json;
+
 use crate::harness::{ADMIN, Cluster};
 
 #[test]
@@ -36,6 +38,22 @@ fn a_copy_takes_over_a_context_only_if_it_is_named_or_the_original_is_gone() {
     assert_eq!(reached(&cluster), original_id);
     assert!(fs::read_to_string(&file).unwrap().contains(&saved[saved.find("[contexts.").unwrap()..]));
 
+    cluster.anonymous("pool list").run().exits(2).prints("saved logins");
+
+    // The copy accepts the same credentials, and an address that does not respond is no cluster.
+    let check = |other: &str| cluster.run(&format!("status --check --addr {other}"));
+    check(&format!("{},{}", cluster.nodes[0].url(), copy.url())).exits(2).prints("lead to 2 clusters");
+    check(&format!("{},https://127.0.0.1:1", cluster.nodes[0].url())).does_not_print("clusters");
+
+    // A second login to one cluster stops no script, even if the file lacks its id.
+    fs::write(&file, &saved).unwrap();
+    login(&cluster, &format!("{} --context other --discovery off", cluster.nodes[1].url())).succeeds();
+    cluster.anonymous("pool list").run().succeeds();
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.replacen(&format!("cluster_id = {}", json!(original_id)), "", 1)).unwrap();
+    cluster.anonymous("pool list").run().succeeds();
+
+    fs::write(&file, &saved).unwrap();
     login(&cluster, &format!("{} --context {name}", copy.url())).succeeds().does_not_print(&kept);
     assert_eq!(reached(&cluster), copy_id);
 

@@ -3,18 +3,19 @@
 //! A monitoring system reads only the exit code and standard output, whose first line is the summary. Every failure is
 //! therefore reported there as `UNKNOWN`, instead of with the usual exit codes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quartermaster_client::types::{
     Attention, AttentionItem, Cluster, Page, Settings, Severity, Slave, Timestamp, Topic,
 };
 use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::accounting::silence::MIN_SILENCE_MS;
-use quartermaster_presentation::health::{self, Kind, has_leader, kinds, quoted};
+use quartermaster_presentation::health::{self, Advice, Fact, Kind, has_leader, kinds, quoted};
 use quartermaster_types::quantity::counted;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -33,6 +34,10 @@ const GRACE: Duration = Duration::from_secs(3);
 /// Maximum number of items below the summary, unless `--all` or `--changes` is given. Monitoring systems truncate
 /// long output, but a mail about a change must contain the item that has changed.
 const MAX_LISTED: usize = 20;
+/// How long an address may take to name its cluster. One that does not is down, which the cluster itself reports.
+const MAX_PROBE_TIME: Duration = Duration::from_secs(1);
+const SEPARATE_CLUSTERS: &str =
+    "keep one of them running, and stop the others; restore a backup on one machine only, and then add nodes";
 /// Minimum length of an abbreviated license id, so that it selects no other license by accident.
 const MIN_ID_CHARS: usize = 8;
 
@@ -285,9 +290,36 @@ fn sign_in_and_ask(options: ClientOptions) -> Result<Answer, Failure> {
     answer.map_err(|failure| options.explain(failure))
 }
 
+/// Asks the cluster, and checks meanwhile that all addresses lead to it. Restored copies accept the same credentials, and
+/// never compare themselves.
 async fn ask(options: &ClientOptions) -> Result<Answer, Failure> {
+    let client = options.connect()?;
+    let (answer, conflict) = tokio::join!(ask_one(options, client.clone()), several_clusters(&client));
+    let Some(text) = conflict else { return answer };
+
+    let mut answer = answer.map_err(|_| Failure::failed(text.clone()).hint(SEPARATE_CLUSTERS))?;
+    let item = Fact::new(kinds::STATE_DIFFERS, Topic::Cluster).into_item(text, Advice::new(SEPARATE_CLUSTERS, ""));
+    answer.items.insert(0, AttentionItem { kind: "several_clusters".to_owned(), ..item });
+    Ok(answer)
+}
+
+/// Describes the clusters at a client's addresses, if there are several.
+async fn several_clusters(client: &Client) -> Option<String> {
+    let nodes = Some(client.nodes()).filter(|nodes| nodes.len() > 1)?;
+    let probes = nodes.iter().map(|node| tokio::time::timeout(MAX_PROBE_TIME, client.cluster_id_at(node)));
+
+    let mut by_id: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (node, id) in nodes.iter().zip(join_all(probes).await) {
+        if let Ok(Some(id)) = id {
+            by_id.entry(id).or_default().push(node);
+        }
+    }
+    let clusters: Vec<String> = by_id.iter().map(|(id, nodes)| format!("{id} at {}", nodes.join(", "))).collect();
+    (clusters.len() > 1).then(|| format!("the addresses lead to {} clusters: {}", clusters.len(), clusters.join("; ")))
+}
+
+async fn ask_one(options: &ClientOptions, mut client: Client) -> Result<Answer, Failure> {
     let started = Instant::now();
-    let mut client = options.connect()?;
     let mut cluster = get_cluster(&client).await?;
     // The search for a leader must leave enough time to report that there is none.
     if !has_leader(&cluster) {
@@ -370,8 +402,6 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_presentation::health::{Advice, Fact};
-
     use super::*;
 
     #[test]
