@@ -238,4 +238,9 @@ fn a_tls_cert_is_watched_and_not_replaced_by_an_expired_one() {
 
     issue(-2);
     wait_for_text("API certificate: the certificate has expired", status);
+
+    let mut early = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    early.not_before = rcgen::date_time_ymd(2200, 1, 1);
+    fs::write(&certificate, early.self_signed(&pair).unwrap().pem()).unwrap();
+    wait_for_text("API certificate: the certificate is not valid yet", status);
 }

@@ -29,6 +29,9 @@ pub enum TlsError {
     /// The new certificate has expired, whereas the one in use has not.
     #[error("the certificate has expired")]
     Expired,
+    /// The new certificate is not valid yet, whereas the one in use has not expired.
+    #[error("the certificate is not valid yet, and will be loaded once it is")]
+    NotYetValid,
 }
 
 /// The TLS configuration for client connections.
@@ -41,6 +44,12 @@ struct Loaded {
     config: Arc<rustls::ServerConfig>,
     /// `None` if the certificate's dates cannot be read.
     validity: Option<Validity>,
+    /// The dates of the certificate in the files, if that was not valid yet.
+    waiting: Option<Validity>,
+}
+
+fn has_begun(validity: Validity) -> bool {
+    i128::from(validity.start) <= wall_clock().timestamp().into()
 }
 
 impl Loaded {
@@ -70,15 +79,25 @@ impl Tls {
     /// Reads the files again; new connections use the new certificate.
     ///
     /// # Errors
-    /// Fails if a file is missing, invalid or expired; the old certificate then stays in use.
+    /// Fails if a file is missing, invalid, expired or not valid yet; the old certificate then stays in use.
     pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsError> {
+        self.current.write().waiting = None;
         let fresh = read(certificate, key)?;
         let mut current = self.current.write();
         if fresh.has_expired() && !current.has_expired() {
             return Err(TlsError::Expired);
         }
+        if fresh.validity.is_some_and(|validity| !has_begun(validity)) && !current.has_expired() {
+            current.waiting = fresh.validity;
+            return Err(TlsError::NotYetValid);
+        }
         *current = fresh.published();
         Ok(())
+    }
+
+    /// Returns true if a certificate that was refused as too early has become valid.
+    pub(crate) fn needs_reload(&self) -> bool {
+        self.current.read().waiting.is_some_and(has_begun)
     }
 
     /// Returns the dates of the certificate in use.
@@ -127,7 +146,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Loaded, TlsError> {
     config.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
     config.send_tls13_tickets = 1;
 
-    Ok(Loaded { config: Arc::new(config), validity })
+    Ok(Loaded { config: Arc::new(config), validity, waiting: None })
 }
 
 fn validity(certificate: &CertificateDer<'_>) -> Option<Validity> {

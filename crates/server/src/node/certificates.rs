@@ -212,7 +212,7 @@ impl Certificates {
             let is_stable = current == previous;
             previous = current;
 
-            if is_stable && current != loaded {
+            if is_stable && (current != loaded || self.clients.as_ref().is_some_and(Tls::needs_reload)) {
                 loaded = current;
                 let this = Arc::clone(&self);
                 if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await.map_err(resume_panic) {
