@@ -76,7 +76,7 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
     let retry_after = response.retry_after();
     let status = response.status;
     if status >= 500 || TRANSFER_ERRORS.contains(&error.code.as_str()) {
-        let reason = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
+        let reason = if error.message.is_empty() { response.describe_failure() } else { error.message };
         if request.is_read() || done.as_deref() == Some("no") {
             return Verdict::NotServed { reason, retry_after };
         }
@@ -138,6 +138,13 @@ impl Response {
         }
         let error = Box::new(ApiError { message: self.describe_foreign(), ..ApiError::default() });
         ClientError::Refused { retry_after: self.retry_after(), node: self.address, status: self.status, error }
+    }
+
+    /// Describes a response without an error message. That of a health check has a line for each check that has failed.
+    fn describe_failure(&self) -> String {
+        let text = String::from_utf8_lossy(&self.body);
+        let failed: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
+        if failed.is_empty() { format!("HTTP status {}", self.status) } else { failed.join("; ") }
     }
 
     fn describe_foreign(&self) -> String {

@@ -170,6 +170,9 @@ async fn a_missing_provider_needs_attention() {
         .await;
     let expected = "provider_unavailable WARN this node cannot use OpenID Connect provider ci";
     assert_eq!(attention(&estate, "provider").await, [expected]);
+
+    estate.ask(200, "PATCH users/ann", json!({"disabled": true})).await;
+    assert_eq!(attention(&estate, "provider").await, [""; 0]);
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use quartermaster_client::{ClientError, Request};
 
-use crate::{Context, Exit, Failure};
+use crate::{Context, Failure};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -32,8 +32,8 @@ impl HealthCommand {
                 context.out.text(&if text.ends_with('\n') { text } else { format!("{text}\n") })
             }
             Err(error @ ClientError::NotServed { .. }) => {
-                let failure = Failure::from(error);
-                Err(Failure { exit: Exit::Unhealthy, ..failure }.hint("see the node's log for the cause"))
+                let failure = Failure::unhealthy(format!("the check {path} has failed")).with_attempts_of(error.into());
+                Err(failure.hint("see the node's log for the details"))
             }
             Err(error) => Err(error.into()),
         }

@@ -14,6 +14,8 @@ use super::{
 /// always in flight.
 const MAX_LAG: u64 = 10_000;
 
+const RENEW_CERTIFICATES: &str =
+    "renew the expired certificates, because nodes reject them; see docs/operate/certificates.md";
 const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";
 
 /// Creates an item from a message, for a node that does not provide its items. The node decides the kind and severity.
@@ -104,10 +106,14 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
     let applied = furthest(cluster);
     for member in cluster.members.iter().filter(|member| !is_rejected(cluster, member)) {
         let name = &member.name;
+        let (cause, step) = match with_expired_certificates(cluster, member) {
+            Some(expired) => (format!(", and the certificates of {} have expired", expired.name), RENEW_CERTIFICATES),
+            None => (String::new(), START),
+        };
         if let Some(since) = member.down_since {
             let time = time.clone();
-            let text = move || format!("node {name} has been down since {}", time(since));
-            all.push(error(kinds::NODE_DOWN, name, START, text));
+            let text = move || format!("node {name} has been down since {}{cause}", time(since));
+            all.push(error(kinds::NODE_DOWN, name, step, text));
             continue;
         }
         if !member.damaged_files.is_empty() {
@@ -130,7 +136,9 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
         }
 
         match member.applied_seq.map(|seq| applied - seq) {
-            None => all.push(error(kinds::NODE_DOWN, name, START, move || format!("node {name} is not responding"))),
+            None => {
+                all.push(error(kinds::NODE_DOWN, name, step, move || format!("node {name} is not responding{cause}")))
+            }
             Some(lag) if lag > MAX_LAG => {
                 let text = move || format!("node {name} is behind by {lag} records");
                 let step = "wait for it to catch up; if it does not, check its disk and its network";
@@ -142,7 +150,17 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
     all
 }
 
+/// Returns the member or the responding node, if its expired certificates keep the two from connecting.
+fn with_expired_certificates<'a>(cluster: &'a Cluster, member: &'a Member) -> Option<&'a Member> {
+    let own = cluster.members.iter().find(|own| own.id == cluster.node);
+    std::iter::once(member).chain(own).find(|one| certificates::have_expired(one, cluster.time))
+}
+
 fn step_without_majority(cluster: &Cluster) -> &'static str {
+    if cluster.members.iter().any(|member| certificates::have_expired(member, cluster.time)) {
+        return RENEW_CERTIFICATES;
+    }
+
     let voters = Voters::of(cluster);
     let awaits_voter =
         cluster.members.iter().any(|member| member.role != MemberRole::Learner && is_catching_up(member));
@@ -260,6 +278,18 @@ fn lookups(member: &Member) -> Option<Finding<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_that_is_down_is_blamed_on_its_certificates_only_if_they_have_expired() {
+        let item = |end| {
+            let (certificates_end, down_since) = (Some(Timestamp::from_millis(end)), Some(Timestamp::from_millis(1)));
+            let member = Member { id: 2, name: "n2".into(), certificates_end, down_since, ..Member::default() };
+            let cluster = Cluster { time: Timestamp::from_millis(10), members: vec![member], ..Cluster::default() };
+            attention(&cluster, |_| "noon".to_owned()).into_iter().find(|item| kinds::NODE_DOWN.includes(item)).unwrap()
+        };
+        assert_eq!(item(5).text, "node n2 has been down since noon, and the certificates of n2 have expired");
+        assert!(!item(5).next_step.contains("network") && item(15).next_step.contains("network"));
+    }
 
     #[test]
     fn a_name_in_a_command_stays_one_word() {

@@ -15,12 +15,14 @@ const TLS_CERT_WARNING_DAYS: u64 = 14;
 
 /// Returns true if the member's certificates have expired, or if the member itself no longer trusts their CA.
 pub(super) fn are_dead(member: &Member, now: Timestamp) -> bool {
-    let has_expired = member.certificates_end.is_some_and(|end| end.millis() < now.millis());
-
     // A node that does not trust its own CA reports an error and no site. Neither is enough alone: the error may be
     // about new files that are not in use yet, and old versions never report a site.
     let has_no_ca = member.certificates_error.is_some() && member.certificates_site.is_none();
-    has_expired || has_no_ca
+    have_expired(member, now) || has_no_ca
+}
+
+pub(super) fn have_expired(member: &Member, now: Timestamp) -> bool {
+    member.certificates_end.is_some_and(|end| end.millis() < now.millis())
 }
 
 /// Returns true if `one` is known to reject the certificate of `other`.

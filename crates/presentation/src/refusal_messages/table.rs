@@ -335,7 +335,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             "a restricted token cannot create tokens, passwords, users or tickets",
             "use a password, a login token, or a token that was created as unrestricted",
         )
-        .command("login"),
+        .cli("sign in with `login`, or use a token from this command", "token create --unrestricted"),
         Refusal::NoAccountSeat { taken, seats: 0 } => conflict(
             format!("this would exceed the licensed accounts of this cluster: {taken} in use, 0 allowed"),
             "no license for accounts is valid now; if all of them have expired, removing them ends the limit",

@@ -180,12 +180,13 @@ fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
     schema::OidcStatus { node, settings_hash, providers, problems, warnings, token: None }
 }
 
-/// Returns the trust rules and group links whose provider this node lacks: the owner, the provider and its kind.
+/// Returns the trust rules of enabled users, and the group links, whose provider this node lacks: the owner, the provider and its kind.
 fn unserved<'a>(cx: &'a Context, state: &'a State) -> impl Iterator<Item = (&'a Name, &'a Name, OidcProviderKind)> {
     let oidc = &state.accounts.oidc;
     let rules = oidc
         .trust
         .iter()
+        .filter(|(user, _)| state.accounts.users.get(*user).is_some_and(|user| !user.disabled))
         .flat_map(|(user, rules)| rules.iter().map(move |rule| (user, &rule.provider, OidcProviderKind::Jobs)));
     let links = oidc
         .links
