@@ -1,6 +1,6 @@
 # `docker build .` compiles the binary, which is slow the first time. RocksDB and the other dependencies have
 # their own layers, so later builds only compile Quartermaster.
-FROM rust:1.95-bookworm AS tools
+FROM rust:1.100-bookworm AS tools
 WORKDIR /source
 COPY scripts/setup scripts/memory scripts/
 RUN bash -ec '. scripts/setup; need_build_tools; need python3=python3 strip=binutils'

@@ -40,7 +40,7 @@ jobs:
           - steps: released upgrade restore scorecard generated python browser panels chart packages
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests kill processes, so something has to reap the orphans. Chromium needs more shared memory than the default,
       # and the full-disk tests mount file systems.
       options: --init --shm-size 1g --privileged
@@ -62,8 +62,8 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: cargo +1.95 check --locked --package quartermaster-standalone
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: cargo +1.100 check --locked --package quartermaster-standalone
 
   # The two ways to start on a laptop that the README and the scripts name.
   compose:
@@ -110,11 +110,11 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: cargo +1.95 build --locked
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: cargo +1.100 build --locked
       - name: Start a node, and wait until it is ready
         run: |
-          cargo +1.95 run --locked -- serve --dev &
+          cargo +1.100 run --locked -- serve --dev &
           node=$!
           curl --fail --silent --show-error --retry 30 --retry-delay 2 --retry-all-errors http://127.0.0.1:8089/readyz
           kill "$node"
@@ -124,7 +124,7 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --shm-size 2g --privileged
     timeout-minutes: 300
     steps:
@@ -140,7 +140,7 @@ jobs:
   advisories:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     runs-on: ubuntu-latest
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v7
@@ -163,7 +163,7 @@ jobs:
           - { name: client, runner: ubuntu-latest, flag: --client }
     runs-on: ${{ matrix.runner }}
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     timeout-minutes: 120
     steps:
@@ -185,7 +185,7 @@ jobs:
     needs: package
     runs-on: ubuntu-latest
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     timeout-minutes: 30
     steps:

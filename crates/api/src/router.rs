@@ -22,7 +22,7 @@ pub type Result<T = Response> = std::result::Result<T, ApiError>;
 /// The future of an asynchronous handler.
 pub type Pending<'a> = Pin<Box<dyn Future<Output = Result> + Send + 'a>>;
 /// The values of a route's path parameters. No route has more than two, so the list does not allocate.
-pub type PathParams = SmallVec<[String; 2]>;
+pub type PathParams = SmallVec<String, 2>;
 
 /// Maximum number of rows that a quick request may list. They cost about as much as 200 usage reports.
 pub(super) const MAX_QUICK_ROWS: usize = 50;

@@ -9,7 +9,7 @@ use tracing_subscriber::fmt::MakeWriter;
 
 /// Tells systemd that the service has started, which lets `systemctl start` return. Does nothing without systemd.
 pub fn notify_ready() {
-    if let Err(error) = sd_notify::notify(false, &[NotifyState::Ready]) {
+    if let Err(error) = sd_notify::notify(&[NotifyState::Ready]) {
         tracing::warn!(%error, "cannot notify systemd that the service has started");
     }
 }

@@ -23,7 +23,6 @@ use quartermaster_core::domain::source::{self, Description, Reading, SourceEvent
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::stored::batch::{encode_batch, open_batch};
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment, NEVER, Stamp};
-use smallvec::smallvec;
 
 pub const DAY_MS: u64 = 24 * 3_600_000;
 /// Noon of some day.
@@ -255,7 +254,7 @@ pub fn report(slave: &str, sequence: u64, bytes: u64) -> Report {
         report_id: "".into(),
         pool: "".into(),
         time: None,
-        rows: smallvec![Row { bytes, sourcetype: "syslog".into(), ..Row::default() }],
+        rows: [Row { bytes, sourcetype: "syslog".into(), ..Row::default() }].into(),
         levels: Vec::new(),
     }
 }

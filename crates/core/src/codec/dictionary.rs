@@ -171,7 +171,7 @@ impl<'a, 'b> Writer<'a, 'b> {
 /// Reads the output of a [`Writer`], borrowing strings from the input. Methods return `None` for malformed input.
 pub struct Reader<'a> {
     rest: &'a [u8],
-    texts: SmallVec<[&'a str; INLINE_TEXTS]>,
+    texts: SmallVec<&'a str, INLINE_TEXTS>,
 }
 
 impl<'a> Reader<'a> {

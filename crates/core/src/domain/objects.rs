@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use self::Relation::{Affected, Context, Main, Mentioned};
 use super::account::oidc::OidcEvent;
@@ -23,7 +23,7 @@ use super::source::SourceEvent;
 use super::time::Day;
 
 /// The objects of one event. Most events have so few that a search does not allocate.
-pub type Objects<'a> = SmallVec<[(Relation, Object<'a>); 3]>;
+pub type Objects<'a> = SmallVec<(Relation, Object<'a>), 3>;
 
 /// Describes how an event concerns an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,12 +91,14 @@ impl Event {
             Event::ClusterInitialized { name, .. } => only(Object::Cluster(name)),
             Event::PolicySet { policy, .. } => only(Object::Policy(*policy)),
             Event::NodeJoined { node, address } => {
-                smallvec![(Main, Object::Label(&address.name)), (Context, Object::Node(*node))]
+                Objects::from([(Main, Object::Label(&address.name)), (Context, Object::Node(*node))])
             }
-            Event::NodeRemoved { node } => smallvec![(Affected, Object::Node(*node))],
-            Event::TicketCreated { .. } | Event::ClusterRestored(_) => smallvec![(Context, Object::AllNodes)],
+            Event::NodeRemoved { node } => Objects::from([(Affected, Object::Node(*node))]),
+            Event::TicketCreated { .. } | Event::ClusterRestored(_) => Objects::from([(Context, Object::AllNodes)]),
 
-            Event::KeyTrusted { key } => smallvec![(Main, Object::Label(&key.label)), (Affected, Object::Key(&key.id))],
+            Event::KeyTrusted { key } => {
+                Objects::from([(Main, Object::Label(&key.label)), (Affected, Object::Key(&key.id))])
+            }
             Event::KeyDistrusted { key } => only(Object::Key(key)),
             Event::LicenseInstalled { license } => of_new_license(license),
             Event::LicenseRemoved { license }
@@ -104,30 +106,28 @@ impl Event {
             | Event::LicenseExpired { license }
             | Event::LicenseRevoked { license, .. } => {
                 // The event does not say what the license grants.
-                smallvec![
+                Objects::from([
                     (Main, Object::License(license)),
                     (Context, Object::AllStacks),
-                    (Context, Object::AllSeatTypes)
-                ]
+                    (Context, Object::AllSeatTypes),
+                ])
             }
             Event::ExpiryAccepted { license, .. }
             | Event::AcceptanceWithdrawn { license }
             | Event::ShortagesRecorded { license, .. } => only(Object::License(license)),
-            Event::WarningsReset { stack, .. } => smallvec![(Affected, Object::Stack(stack))],
+            Event::WarningsReset { stack, .. } => Objects::from([(Affected, Object::Stack(stack))]),
             Event::GroupActivated { group } => only(Object::LicenseGroup(group)),
 
-            Event::PoolCreated { name, stack, members, .. } => {
-                smallvec![
-                    (Main, Object::Pool(name)),
-                    (Mentioned, Object::PoolMembers(members)),
-                    (Context, Object::Stack(stack))
-                ]
-            }
+            Event::PoolCreated { name, stack, members, .. } => Objects::from([
+                (Main, Object::Pool(name)),
+                (Mentioned, Object::PoolMembers(members)),
+                (Context, Object::Stack(stack)),
+            ]),
             Event::PoolEdited { name, members, .. } => {
-                smallvec![(Main, Object::Pool(name)), (Mentioned, Object::PoolMembers(members))]
+                Objects::from([(Main, Object::Pool(name)), (Mentioned, Object::PoolMembers(members))])
             }
             Event::PoolOwnerSet { pool, owner: Some(owner) } => {
-                smallvec![(Main, Object::Pool(pool)), (Mentioned, Object::UserGroup(owner))]
+                Objects::from([(Main, Object::Pool(pool)), (Mentioned, Object::UserGroup(owner))])
             }
             Event::PoolOwnerSet { pool: name, owner: None } | Event::PoolDeleted { name } => only(Object::Pool(name)),
 
@@ -143,14 +143,14 @@ impl Event {
             }
             Event::LossesReopened(reopened) => only(Object::Slave(&reopened.slave)),
             Event::DayClosed(closed) => {
-                smallvec![(Main, Object::Day(closed.day)), (Mentioned, Object::OverQuota(&closed.totals))]
+                Objects::from([(Main, Object::Day(closed.day)), (Mentioned, Object::OverQuota(&closed.totals))])
             }
             Event::SlaveEdited { slave, label } => {
-                smallvec![(Main, Object::Label(label)), (Affected, Object::Slave(slave))]
+                Objects::from([(Main, Object::Label(label)), (Affected, Object::Slave(slave))])
             }
             Event::SlaveForgotten { slave } => only(Object::Slave(slave)),
             Event::GapClosed { slave, .. } | Event::EpochClosed { slave, .. } => {
-                smallvec![(Mentioned, Object::Slave(slave))]
+                Objects::from([(Mentioned, Object::Slave(slave))])
             }
 
             Event::UserPut { name, .. }
@@ -159,17 +159,15 @@ impl Event {
             | Event::UserUnlocked { name }
             | Event::LockedOut { user: name, .. } => only(Object::User(name)),
             Event::TokenPut { token } => only(Object::User(&token.user)),
-            Event::RefusalsCounted(counted) => smallvec![(Affected, Object::User(&counted.user))],
+            Event::RefusalsCounted(counted) => Objects::from([(Affected, Object::User(&counted.user))]),
             Event::LocksEnded { locks } => locks.iter().map(|(user, _)| (Affected, Object::User(user))).collect(),
             Event::RolePut { name, .. } | Event::RoleDeleted { name } => only(Object::Role(name)),
             Event::UserGroupPut { name, .. } | Event::UserGroupDeleted { name } => only(Object::UserGroup(name)),
-            Event::UserGroupMembers { name, joined, left } => {
-                smallvec![
-                    (Main, Object::UserGroup(name)),
-                    (Mentioned, Object::Users(joined)),
-                    (Mentioned, Object::Users(left))
-                ]
-            }
+            Event::UserGroupMembers { name, joined, left } => Objects::from([
+                (Main, Object::UserGroup(name)),
+                (Mentioned, Object::Users(joined)),
+                (Mentioned, Object::Users(left)),
+            ]),
 
             Event::Seat(event) => of_seat(event),
             Event::Job(event) => of_job(event),
@@ -197,7 +195,7 @@ impl Event {
 
 /// Returns a list that has only a main object.
 fn only(object: Object<'_>) -> Objects<'_> {
-    smallvec![(Main, object)]
+    Objects::from([(Main, object)])
 }
 
 fn of_new_license(license: &License) -> Objects<'_> {
@@ -215,8 +213,8 @@ fn of_report(report: &ReportCounted) -> Objects<'_> {
     let slave = Object::Slave(&report.slave);
     let stack = Object::Stack(&report.stack);
     match report.pool {
-        Some(pool) => smallvec![(Main, slave), (Affected, stack), (Mentioned, Object::PoolUid(pool))],
-        None => smallvec![(Main, slave), (Mentioned, stack)],
+        Some(pool) => Objects::from([(Main, slave), (Affected, stack), (Mentioned, Object::PoolUid(pool))]),
+        None => Objects::from([(Main, slave), (Mentioned, stack)]),
     }
 }
 
@@ -232,18 +230,19 @@ fn of_correction(event: &UsageCorrected) -> Objects<'_> {
 
 fn of_seat(event: &SeatEvent) -> Objects<'_> {
     match event {
-        SeatEvent::Taken { session, .. } => {
-            smallvec![(Main, Object::NewSeat(session.id, &session.seat_type)), (Mentioned, Object::User(&session.user))]
-        }
+        SeatEvent::Taken { session, .. } => Objects::from([
+            (Main, Object::NewSeat(session.id, &session.seat_type)),
+            (Mentioned, Object::User(&session.user)),
+        ]),
         SeatEvent::Queued { entry } => {
-            smallvec![(Main, Object::NewSeat(entry.id, &entry.seat_type)), (Mentioned, Object::User(&entry.user))]
+            Objects::from([(Main, Object::NewSeat(entry.id, &entry.seat_type)), (Mentioned, Object::User(&entry.user))])
         }
         SeatEvent::Kept { id, .. }
         | SeatEvent::Claimed { id, .. }
         | SeatEvent::Borrowed { id, .. }
         | SeatEvent::LeaseShortened { id }
         | SeatEvent::Chosen { id }
-        | SeatEvent::Finished { id, .. } => smallvec![(Affected, Object::Seat(*id))],
+        | SeatEvent::Finished { id, .. } => Objects::from([(Affected, Object::Seat(*id))]),
         SeatEvent::Ended { ids, .. } => {
             let Some((first, others)) = ids.split_first() else { return Objects::new() };
             let mut objects = only(Object::Seat(*first));
@@ -256,10 +255,10 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
                 Principal::User(name) => Object::User(name),
                 Principal::Group(name) => Object::UserGroup(name),
             };
-            smallvec![(Main, Object::SeatType(seat_type)), (Mentioned, owner)]
+            Objects::from([(Main, Object::SeatType(seat_type)), (Mentioned, owner)])
         }
         SeatEvent::Bound { seat_type, binding } => {
-            smallvec![(Main, Object::SeatType(seat_type)), (Mentioned, Object::Source(&binding.source))]
+            Objects::from([(Main, Object::SeatType(seat_type)), (Mentioned, Object::Source(&binding.source))])
         }
         SeatEvent::Dismissed { seat_type, users, .. } => {
             let mut objects = only(Object::SeatType(seat_type));
@@ -273,7 +272,7 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
         | SeatEvent::CountExpired { seat_type } => only(Object::SeatType(seat_type)),
         // In a search, thousands of readings a day would bury the history of a seat type.
         SeatEvent::Counted { seat_type, .. } | SeatEvent::Assessed { seat_type, .. } => {
-            smallvec![(Context, Object::SeatType(seat_type))]
+            Objects::from([(Context, Object::SeatType(seat_type))])
         }
         SeatEvent::OutageEnded { .. } => Objects::new(),
     }
@@ -281,14 +280,12 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
 
 fn of_job(event: &JobEvent) -> Objects<'_> {
     match event {
-        JobEvent::Asked { job } => {
-            smallvec![
-                (Main, Object::Jobs(&job.seat_type)),
-                (Mentioned, Object::Seat(job.session)),
-                (Mentioned, Object::User(&job.user))
-            ]
-        }
-        JobEvent::Closing { session, .. } => smallvec![(Context, Object::Seat(*session))],
+        JobEvent::Asked { job } => Objects::from([
+            (Main, Object::Jobs(&job.seat_type)),
+            (Mentioned, Object::Seat(job.session)),
+            (Mentioned, Object::User(&job.user)),
+        ]),
+        JobEvent::Closing { session, .. } => Objects::from([(Context, Object::Seat(*session))]),
         JobEvent::Begun { .. } | JobEvent::Ended { .. } | JobEvent::Forgotten { .. } => Objects::new(),
     }
 }

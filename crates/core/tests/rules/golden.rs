@@ -43,7 +43,6 @@ use quartermaster_testkit::world::{
     START, decode_batch, init, issuer, license, report, restore, rules_since, source_description, source_events,
     source_reading, source_verdict, stamp, system,
 };
-use smallvec::smallvec;
 
 use crate::stored_variants::variant_name;
 
@@ -61,13 +60,14 @@ fn events() -> Vec<Event> {
         requested_pool: "".into(),
         bytes: 5,
         disallowed: 1,
-        rows: smallvec![Row {
+        rows: [Row {
             bytes: 5,
             sourcetype: "syslog".into(),
             host: "h".into(),
             source: "/x".into(),
             index: "main".into(),
-        }],
+        }]
+        .into(),
         levels: vec![Level { name: "shards".into(), value: 3 }],
     };
     let calendar = stamp(START).calendar;

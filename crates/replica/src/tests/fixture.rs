@@ -19,7 +19,6 @@ use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_system::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
 use quartermaster_testkit::{TIMEOUT, free_address, noon_zone, request_threads};
 use quartermaster_types::api::MemberRole;
-use smallvec::smallvec;
 use tokio::time::{Instant, sleep, timeout};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
@@ -383,7 +382,7 @@ pub(crate) fn usage(slave: &str, sequence: u64, bytes: u64) -> Command {
         report_id: "".into(),
         pool: "".into(),
         time: None,
-        rows: smallvec![Row { bytes, sourcetype: "s".into(), host: "h".into(), source: "f".into(), index: "i".into() }],
+        rows: [Row { bytes, sourcetype: "s".into(), host: "h".into(), source: "f".into(), index: "i".into() }].into(),
         levels: Vec::new(),
     };
     Command::ReportUsage { reports: [report].into() }

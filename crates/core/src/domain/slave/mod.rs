@@ -74,7 +74,7 @@ pub struct Row {
 }
 
 /// The rows of a report. Nearly every report has exactly one, which is stored inline.
-pub type Rows = SmallVec<[Row; 1]>;
+pub type Rows = SmallVec<Row, 1>;
 
 /// Reads rows as a plain list, so that a false count in hostile input cannot allocate too much memory.
 pub(super) fn rows<'de, D: Deserializer<'de>>(from: D) -> Result<Rows, D::Error> {
@@ -188,9 +188,9 @@ pub struct Epoch {
 }
 
 /// Epochs of a slave. Nearly every slave has exactly one, and each report copies it, so it is stored inline.
-pub type Epochs = SmallVec<[Epoch; 1]>;
+pub type Epochs = SmallVec<Epoch, 1>;
 /// Bytes by pool; nearly every slave is in one.
-pub type PoolBytes = SmallVec<[(Option<PoolUid>, u64); 1]>;
+pub type PoolBytes = SmallVec<(Option<PoolUid>, u64), 1>;
 
 /// A slave: an instance that has reported, whether it is in a pool or not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -193,8 +193,8 @@ impl Slaves {
     /// Loads these slaves into the CPU cache before their reports are counted. It takes each step for all slaves before
     /// the next step, so that the CPU waits for many cache misses at the same time instead of one after the other.
     /// Returns the slots where the slaves may be.
-    pub fn prefetch<'a>(&self, ids: impl Iterator<Item = &'a str>) -> SmallVec<[Slot; PREFETCHED]> {
-        let slots: SmallVec<[Slot; PREFETCHED]> =
+    pub fn prefetch<'a>(&self, ids: impl Iterator<Item = &'a str>) -> SmallVec<Slot, PREFETCHED> {
+        let slots: SmallVec<Slot, PREFETCHED> =
             ids.map(|id| Slot { number: self.lookup_cache.get(id).next(), cached: true }).collect();
         self.prefetch_found(slots.iter().copied());
         slots
@@ -206,12 +206,12 @@ impl Slaves {
     }
 
     fn prefetch_found(&self, slots: impl Iterator<Item = Slot>) {
-        self.prefetch_slots(&slots.filter_map(Slot::number).collect::<SmallVec<[usize; PREFETCHED]>>());
+        self.prefetch_slots(&slots.filter_map(Slot::number).collect::<SmallVec<usize, PREFETCHED>>());
     }
 
     /// Prefetches the slaves in these slots. `black_box` keeps the compiler from removing the reads.
     fn prefetch_slots(&self, numbers: &[usize]) {
-        let slaves: SmallVec<[&Slave; PREFETCHED]> =
+        let slaves: SmallVec<&Slave, PREFETCHED> =
             numbers.iter().filter_map(|number| self.slots.get(*number)).map(|slave| &**slave).collect();
         for slave in &slaves {
             black_box((

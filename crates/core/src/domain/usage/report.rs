@@ -121,7 +121,7 @@ impl Default for CountedReport<'_> {
 }
 
 /// The reports in a write request or a journal record. There is often only one, which is stored inline.
-pub type CountedReports<'a> = SmallVec<[CountedReport<'a>; 1]>;
+pub type CountedReports<'a> = SmallVec<CountedReport<'a>, 1>;
 
 impl<'a> From<&'a Row> for RowRef<'a> {
     fn from(row: &'a Row) -> RowRef<'a> {

@@ -52,7 +52,7 @@ impl SlaveStatus {
 }
 
 /// A list that mostly has one element, and then needs no heap allocation.
-pub type InlineVec<T> = SmallVec<[T; 1]>;
+pub type InlineVec<T> = SmallVec<T, 1>;
 
 /// A slave.
 #[derive(Debug, Clone, PartialEq, Eq)]

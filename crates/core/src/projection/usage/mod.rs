@@ -323,7 +323,7 @@ impl UsageHistory {
 pub struct Sums {
     dimensions: [NameSums; Dimension::ALL.len()],
     /// Bytes by pool and sourcetype. A pair may occur more than once.
-    pools: SmallVec<[SourcetypeSum; 4]>,
+    pools: SmallVec<SourcetypeSum, 4>,
 }
 
 /// The bytes of one sourcetype in one pool.
