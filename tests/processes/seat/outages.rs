@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quartermaster_testkit::{Process, Signal, wait_for_text};
+use quartermaster_testkit::{Process, Signal, require, wait_for_text};
 
 use super::seat_run::{sessions, spawn_seat, wait_for_line, with_seats};
 use crate::harness::Cluster;
@@ -112,5 +112,63 @@ fn a_paused_job_can_save_its_work_if_no_node_has_answered() {
         }
         job.wait().exits(code);
         assert!(cluster.path("checkpoint").exists(), "{flags}");
+    }
+}
+
+#[test]
+fn a_paused_job_can_save_its_work_if_its_seat_was_given_away() {
+    for (flags, is_cancelled, code) in [("--wait 1h", true, 9), ("--wait 15s", false, 75)] {
+        let cluster = with_seats(1, 1, LEASE_MS);
+        let tunnel = Tunnel::to(cluster.nodes[0].api);
+        let mut job = start_solver(&cluster, &format!("{flags} --addr http://{}", tunnel.address));
+
+        tunnel.cut();
+        let _rival = spawn_seat(&cluster, "run sim --wait 1h", "echo >rival; exec sleep 600");
+        wait_for_line(&cluster, "rival");
+        tunnel.repair();
+        assert_eq!(sessions(&cluster, 2)[1]["state"], "waiting");
+        if is_cancelled {
+            job.signal(Signal::TERM);
+        }
+        job.wait().exits(code);
+        assert!(cluster.path("checkpoint").exists(), "{flags}");
+    }
+}
+
+#[test]
+fn parents_do_not_notice_twenty_pauses() {
+    require!(Program("script"), Program("su"), Program("bash"));
+    let cluster = with_seats(1, 3, 5_000);
+    let tunnel = Tunnel::to(cluster.nodes[0].api);
+    let solver = "echo $$ >$1; until [ -e finish ]; do sleep 0.1; done";
+    fs::write(cluster.path("solve"), solver).unwrap();
+
+    let mut parents = vec![
+        ("script", "exec script -qec 'sh solve script' /dev/null"),
+        ("shell", "exec bash -c 'set -m; sh solve shell; exit $?'"),
+    ];
+    // Only root needs no password.
+    if rustix::process::geteuid().is_root() {
+        parents.push(("su", "exec su root -c 'sh solve su'"));
+    }
+    let run = format!("run sim --wait 1h --addr http://{}", tunnel.address);
+    let mut jobs: Vec<Process> = parents.iter().map(|(_, script)| spawn_seat(&cluster, &run, script)).collect();
+    let wait_for_state = |state| {
+        for (name, _) in &parents {
+            let status = format!("/proc/{}/status", wait_for_line(&cluster, name));
+            wait_for_text(state, || fs::read_to_string(&status).expect("the solver is alive"));
+        }
+    };
+
+    for _ in 0..20 {
+        wait_for_state("(sleeping)");
+        tunnel.cut();
+        wait_for_state("(stopped)");
+        tunnel.repair();
+    }
+    assert!(jobs.iter_mut().all(Process::is_running));
+    fs::write(cluster.path("finish"), "").unwrap();
+    for job in &mut jobs {
+        job.wait().succeeds();
     }
 }

@@ -78,7 +78,7 @@ impl Job {
         }
 
         // The manual allows an overlap with a grace period, until the heartbeat after an operator's release, and during the
-        // notice after a pause in which no node has answered.
+        // notice after a pause.
         let is_saving = self.process.as_ref().is_some_and(|process| process.is_saving);
         if self.plan.grace == 0 && !self.facts.was_released && !is_saving {
             assert!(self.enforced_types().all(|name| self.granted(name).is_some()), "a job runs without its seat");

@@ -33,9 +33,7 @@ pub(crate) struct Process {
     progress: u64,
     pub(crate) terminated: Option<u64>,
     pub(crate) paused_since: Option<u64>,
-    /// True if it was paused a second ago, and no node had answered.
-    was_unanswered: bool,
-    /// True if it has been resumed from such a pause for its notice.
+    /// True if it is getting its notice after a pause.
     pub(crate) is_saving: bool,
 }
 
@@ -142,14 +140,7 @@ impl Job {
     /// Starts the program if `seat run` has asked for that, and returns whether it has.
     pub(crate) fn start(&mut self) -> bool {
         let Some(exit) = self.supervisor.started.take() else { return false };
-        self.process = Some(Process {
-            exit,
-            progress: 0,
-            terminated: None,
-            paused_since: None,
-            was_unanswered: false,
-            is_saving: false,
-        });
+        self.process = Some(Process { exit, progress: 0, terminated: None, paused_since: None, is_saving: false });
         self.facts.was_refused = false;
         self.facts.lost_access = None;
         true
@@ -160,14 +151,15 @@ impl Job {
         let (Some(process), Some(host)) = (&mut self.process, &self.host) else { return false };
         let control = *self.supervisor.control.borrow();
 
-        let was_unanswered = std::mem::replace(&mut process.was_unanswered, control.is_unanswered);
+        let was_paused = process.paused_since.is_some();
         process.paused_since = control.is_paused.then(|| process.paused_since.unwrap_or(now));
 
         let is_cancelled = self.supervisor.cancel.is_cancelled();
         if control.stop_by.is_some() || is_cancelled {
-            process.is_saving |= if is_cancelled { control.is_unanswered } else { was_unanswered };
+            process.is_saving |= was_paused || control.is_paused;
             let terminated = *process.terminated.get_or_insert(now);
             let is_due = control.stop_by.is_some_and(|stop_by| stop_by <= host.now.into_std());
+            assert!(!(is_due && was_paused && terminated == now), "a paused job was killed without a notice");
             if !self.plan.ignores_sigterm || is_due || now >= terminated + NOTICE {
                 self.exit(server, None);
                 return false;

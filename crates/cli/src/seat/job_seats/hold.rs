@@ -17,14 +17,14 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use quartermaster_client::LossReason;
 use quartermaster_client::supervised::{End, Stopwatch, Term};
-use quartermaster_client::{LossReason, TIMEOUT};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::take::{Wait, wait_for_answer};
-use super::{Control, Holder, MAX_NOTICE, OnLoss, Slot, any_change};
+use super::take::Wait;
+use super::{Control, Holder, MAX_NOTICE, OnLoss, RunError, Slot, any_change};
 
 /// Maximum interval between two checks of whether this process was suspended.
 const MAX_TICK: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ fn time_until_notice(term: &Term) -> Duration {
 }
 
 /// Returns true if neither a node nor a proof has said that the seat is over.
-pub(super) fn is_undecided(term: &Term) -> bool {
+fn is_undecided(term: &Term) -> bool {
     term.end.is_none() && matches!(term.loss_reason(), LossReason::NotRenewed)
 }
 
@@ -96,17 +96,16 @@ impl Holder {
             // A machine that has just woken up may not have its network back. Even without `--wait`, the job therefore
             // waits for the cluster for as long as a seat lasts without a renewal.
             let wait = Wait::new(self.wait, term.max_age());
-            if self.can_wait() && self.is_left_unanswered(slots, control, wait, ended).await {
-                // The cluster may well have kept the seat, so the job gets the chance to save its work.
-                self.stop_within(control, notice(&term), &term.loss_reason().to_string());
-                return control.send_modify(|control| control.is_paused = false);
-            }
-
             let result = self.fill(slots, wait, ended).await;
             match &result {
                 Ok(()) => self.say_holding(slots),
                 Err(_) if ended.is_cancelled() => {}
-                Err(error) => self.stop(control, &term, &format!("cannot replace the seat: {}", error.failure.message)),
+                // The job has had no chance to save its work, so it gets the usual notice although its lease has ended.
+                Err(RunError { failure, .. }) => {
+                    let has_ended = slots.iter().any(|slot| slot.seat.is_none());
+                    let context = if has_ended { "cannot replace the seat: " } else { "" };
+                    self.stop_within(control, notice(&term), &format!("{context}{}", failure.message));
+                }
             }
 
             control.send_modify(|control| control.is_paused = false);
@@ -119,20 +118,6 @@ impl Holder {
     /// Returns true if the job is paused instead of stopped when no node answers.
     const fn can_wait(&self) -> bool {
         self.wait.is_some() && self.policy.on_loss.is_none()
-    }
-
-    /// Waits for a node to renew or end the seats. Returns true if the wait ends first.
-    async fn is_left_unanswered(
-        &self,
-        slots: &mut [&mut Slot],
-        control: &watch::Sender<Control>,
-        wait: Wait,
-        ended: &CancellationToken,
-    ) -> bool {
-        control.send_modify(|control| control.is_unanswered = true);
-        let result = timeout(wait.left().max(TIMEOUT), ended.run_until_cancelled(wait_for_answer(slots))).await;
-        control.send_modify(|control| control.is_unanswered = false);
-        result.is_err()
     }
 
     /// Checks the seats at every tick and whenever one changes, until the job can no longer run on one of them.

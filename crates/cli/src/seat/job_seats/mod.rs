@@ -58,11 +58,8 @@ pub struct Policy {
 pub struct Control {
     /// Set when a seat is lost: the time by which the job must be dead.
     pub stop_by: Option<std::time::Instant>,
-    /// True while the job must not run, but may still get its seats back.
+    /// True while the job may still get its seats back. It must not run meanwhile, unless it is being stopped.
     pub is_paused: bool,
-    /// True while it is paused only because no node answers. A terminating signal then resumes it, so that it can save its
-    /// work.
-    pub is_unanswered: bool,
 }
 
 /// A failure, with the exit code that it has in `seat run`.

@@ -14,7 +14,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::hold::is_undecided;
 use super::waiting::{OtherSlots, Status};
 use super::{FAILED, Holder, NO_SEAT, OnLoss, RunError, Slot, any_change};
 use crate::seat::take::failure;
@@ -212,15 +211,6 @@ impl Holder {
             return Err(RunError::no_seat("the available seat lacks features that the program was started with"));
         }
         Ok(())
-    }
-}
-
-/// Waits until all seats have been renewed, or one of them is known to be over.
-pub(super) async fn wait_for_answer(slots: &mut [&mut Slot]) {
-    while slots.iter().all(|slot| slot.term().is_some_and(|term| is_undecided(&term)))
-        && slots.iter().any(|slot| slot.readiness() == Readiness::Unconfirmed)
-    {
-        any_change(slots).await;
     }
 }
 

@@ -3,8 +3,8 @@
 //! This code runs in the supervisor, which sleeps until a signal arrives, the seats change, or a scan of the processes
 //! is due. After each scan, it sends the signals that the job's state calls for.
 //!
-//! A *scan* lists the supervisor's descendants to find the members. A job is *paused* with SIGSTOP while a seat is
-//! being replaced. To *stop* a job means to end it, with SIGTERM and then SIGKILL, whereas `is_stopped` on a process
+//! A *scan* lists the supervisor's descendants to find the members. A job is [*paused*](super::pause) while a seat
+//! is being replaced. To *stop* a job means to end it, with SIGTERM and then SIGKILL, whereas `is_stopped` on a process
 //! has the Unix meaning of suspended. Members that outlive the program may *linger* for a while before they are
 //! stopped.
 
@@ -20,14 +20,13 @@ use tokio::time::sleep_until;
 use super::job_control::{JobControl, Remedy};
 use super::members::{Members, Phase};
 use super::messages::say;
+use super::pause::Pause;
 use super::processes::{self, POLL_INTERVAL, ProcessTable};
 use super::relay::{Event, ReceivedSignal, Relay};
 use super::{FAILED, Linger, Outcome, platform};
 use crate::seat::job_seats::{Control, MAX_NOTICE};
 use crate::seat::signals::{FORWARDED, Signals, TERMINATING, not_ignored};
 
-/// A paused program cannot handle a terminating signal, so it is killed if it is still paused after this time.
-const MAX_PAUSE_AFTER_SIGNAL: Duration = Duration::from_secs(3);
 /// The time after an exit in which the remaining processes may still be about to end, or to become daemons.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 /// A program that succeeds within this time may be a script that only starts the real work.
@@ -83,24 +82,17 @@ pub(super) struct Job {
 
     exit: Option<ProgramExit>,
     has_announced_linger: bool,
-    /// The processor time of the members at the first scan after the program's exit.
-    cpu_at_exit: Option<Duration>,
+    /// The members at the first scan after the program's exit.
+    members_at_exit: Option<ProcessTable>,
     /// True if the program has reported success, but its work had to be stopped.
     has_stopped_work: bool,
-    /// True if a terminating signal has ended a pause in which no node answered. The job is never paused again.
-    is_saving: bool,
     /// A terminating signal that arrived after the program's exit, and so applies to `seat run` itself.
     late_signal: Option<i32>,
     last_cancellation: Option<Cancellation>,
-    /// A terminating signal that the program could not handle because it was paused. The program gets SIGKILL instead,
-    /// but the outcome reports this signal.
-    unhandled_signal: Option<i32>,
     /// The last time that somebody sent SIGTERM to the whole group.
     group_terminated: Option<Instant>,
     stopping_since: Option<Instant>,
-    paused_since: Option<Instant>,
-    /// The processes that we have sent SIGSTOP.
-    paused: BTreeSet<i32>,
+    pause: Pause,
 }
 
 impl Job {
@@ -149,16 +141,13 @@ impl Job {
             next_scan: Some(now + MIN_SAMPLING_INTERVAL),
             exit: None,
             has_announced_linger: false,
-            cpu_at_exit: None,
+            members_at_exit: None,
             has_stopped_work: false,
-            is_saving: false,
             late_signal: None,
             last_cancellation: None,
-            unhandled_signal: None,
             group_terminated: None,
             stopping_since: None,
-            paused_since: None,
-            paused: BTreeSet::new(),
+            pause: Pause::Running,
         })
     }
 
@@ -184,7 +173,7 @@ impl Job {
                 }
 
                 let now = Instant::now();
-                self.steer(now, notice);
+                self.steer(now, notice).await;
                 self.next_scan = self.plan_scan(now, notice);
             }
 
@@ -243,7 +232,7 @@ impl Job {
         // With `--linger forever`, the program may only have launched the real work. If a signal has cut that work
         // short, the signal is reported instead of the program's success.
         let late_signal = if self.linger == Linger::Forever { self.late_signal } else { None };
-        let by_signal = self.unhandled_signal.or(late_signal).map(Outcome::from_signal);
+        let by_signal = late_signal.map(Outcome::from_signal);
         let failure = failure.or(self.has_stopped_work.then_some(Outcome::Exited(FAILED)));
         failure.or(by_signal).or(self.exit.map(|exit| exit.outcome)).unwrap_or(Outcome::Exited(FAILED))
     }
@@ -299,7 +288,7 @@ impl Job {
         self.relay.check_witness();
         let phase = if self.stopping_since.is_some() {
             Phase::Stopping
-        } else if self.paused_since.is_some() || self.was_interrupted() {
+        } else if matches!(self.pause, Pause::Paused { .. }) || self.was_interrupted() {
             Phase::Interrupted
         } else {
             Phase::Running
@@ -341,7 +330,7 @@ impl Job {
     /// Continues or ends a job that the terminal has suspended, if no shell is left to do so.
     fn apply_job_control(&mut self, table: &ProcessTable) {
         let Some(group) = self.group else { return };
-        let Some(remedy) = self.job_control.check(table, group.as_raw_pid(), &self.paused, processes::list) else {
+        let Some(remedy) = self.job_control.check(table, group.as_raw_pid(), self.pause.pids(), processes::list) else {
             return;
         };
         match remedy {
@@ -358,9 +347,8 @@ impl Job {
         processes::signal_group(group, Signal::CONT);
     }
 
-    /// Stops, kills, pauses or resumes the members.
-    fn steer(&mut self, now: Instant, notice: Duration) {
-        self.is_saving |= self.control.is_unanswered && self.was_interrupted();
+    /// Stops, kills, pauses or resumes the members. A job that is being stopped always runs, so that it can save its work.
+    async fn steer(&mut self, now: Instant, notice: Duration) {
         let must_stop = self.must_stop();
         let has_lingered = self.linger_deadline().is_some_and(|at| at <= now);
         if self.stopping_since.is_none() {
@@ -370,27 +358,22 @@ impl Job {
             }
         }
 
-        let is_paused = self.is_paused();
-        self.paused_since = is_paused.then(|| self.paused_since.unwrap_or(now));
-        self.unhandled_signal = self.unhandled_signal.or_else(|| self.overdue_signal());
-        let cannot_react = (is_paused && must_stop) || self.unhandled_signal.is_some();
-        if cannot_react || self.kill_deadline(notice).is_some_and(|at| at <= now) {
+        if self.kill_deadline(notice).is_some_and(|at| at <= now) {
             self.kill();
-        } else if is_paused {
-            self.pause();
+        } else if self.control.is_paused && self.stopping_since.is_none() {
+            self.pause.stop(&self.members.running(), self.own_group).await;
         } else {
-            self.resume();
+            self.pause.resume(&self.members.running(), self.own_group);
         }
     }
 
-    const fn is_paused(&self) -> bool {
-        self.control.is_paused && !self.is_saving
-    }
-
     /// Returns true if a seat is lost, a signal has ended a pause or followed the program's exit, or the wrapper has died.
+    ///
+    /// A signal just before the pause counts too: a scheduler cancels a suspended job by sending CONT and TERM together,
+    /// and a pause would then freeze the job while it saves its work.
     fn must_stop(&self) -> bool {
         self.control.stop_by.is_some()
-            || self.is_saving
+            || (self.control.is_paused && self.was_interrupted())
             || self.late_signal.is_some()
             || process::getppid() != Some(self.wrapper)
     }
@@ -415,29 +398,18 @@ impl Job {
         before_loss.into_iter().chain(after_notice).min()
     }
 
-    /// Returns the terminating signal that a pause has kept the program from handling for too long. A signal just
-    /// before the pause counts too: a scheduler cancels a suspended job by sending CONT and TERM together, and the job
-    /// is then paused at once if its lease has run out.
-    fn overdue_signal(&self) -> Option<i32> {
-        let paused_since = self.paused_since?;
-        let Cancellation { signal, at } = self.last_cancellation?;
-        let is_recent = at + MAX_PAUSE_AFTER_SIGNAL >= paused_since;
-        (is_recent && at.max(paused_since).elapsed() >= MAX_PAUSE_AFTER_SIGNAL).then_some(signal)
-    }
-
     /// Says what happens to the processes that have outlived the program.
     fn report_leftovers(&mut self, now: Instant, must_stop: bool, has_lingered: bool) {
         let Some(exit) = self.exit else { return };
         let running = self.members.running();
         let names = names(&running);
-        let cpu: Duration = running.values().map(|process| process.cpu).sum();
-        let used = cpu.saturating_sub(*self.cpu_at_exit.get_or_insert(cpu));
+        let members_at_exit = self.members_at_exit.get_or_insert_with(|| running.clone());
 
         if must_stop || has_lingered {
+            let is_busy = processes::cpu_since(members_at_exit, &running) >= SETTLING_TIME * MIN_WORK_PERCENT / 100;
             let is_cancelled = must_stop || self.was_interrupted();
             let was_start_script =
                 exit.outcome == Outcome::Exited(0) && exit.at <= self.started_at + MAX_START_SCRIPT_TIME;
-            let is_busy = used >= SETTLING_TIME * MIN_WORK_PERCENT / 100;
             self.has_stopped_work = self.linger == Linger::Default && !is_cancelled && was_start_script && is_busy;
 
             let (level, what) =
@@ -456,7 +428,7 @@ impl Job {
     /// job's state. For example, a program that has run undisturbed for 8 s is scanned again after 4 s.
     fn plan_scan(&self, now: Instant, notice: Duration) -> Option<Instant> {
         let since_change = now.saturating_duration_since(self.changed_at);
-        let interval = if self.stopping_since.is_some() || self.paused_since.is_some() {
+        let interval = if self.stopping_since.is_some() || !matches!(self.pause, Pause::Running) {
             Some((since_change / 2).clamp(POLL_INTERVAL, MAX_ENFORCING_INTERVAL))
         } else if self.job_control.waits_for_shell() {
             Some((since_change / 2).clamp(MIN_SAMPLING_INTERVAL, MAX_WAITING_INTERVAL))
@@ -532,13 +504,20 @@ impl Job {
         if !is_group_terminated || self.late_signal.is_some() {
             self.signal_own_group(Signal::TERM);
         }
-        for (pid, process) in self.members.running() {
-            if spared_group.is_none_or(|group| group.as_raw_pid() != process.group) {
+        // A signal to `seat run` alone was forwarded to the program.
+        let was_forwarded = self
+            .last_cancellation
+            .is_some_and(|Cancellation { signal, at }| signal == SIGTERM && at.elapsed() < MAX_NOTICE);
+        let spared_program = self.members.program.filter(|_| was_forwarded);
+
+        let members = self.members.running();
+        for pid in processes::generations(&members).into_iter().rev().flatten() {
+            let process = &members[&pid];
+            if spared_group.is_none_or(|group| group.as_raw_pid() != process.group) && Some(pid) != spared_program {
                 processes::signal(pid, Signal::TERM);
             }
-            // A process that Ctrl-Z has suspended must be continued to handle the signal. That is not done for a paused
-            // job, which must not run without its seat.
-            if process.is_stopped && !self.is_paused() {
+            // A process that is suspended, as by Ctrl-Z, must be continued to handle the signal.
+            if process.is_stopped {
                 processes::signal(pid, Signal::CONT);
             }
         }
@@ -549,29 +528,6 @@ impl Job {
             processes::signal(pid, Signal::KILL);
         }
         self.signal_own_group(Signal::KILL);
-    }
-
-    /// Suspends the members. Those that are already suspended are not recorded, so that [`Job::resume`] does not undo a
-    /// Ctrl-Z.
-    fn pause(&mut self) {
-        for (pid, process) in self.members.running() {
-            if !process.is_stopped {
-                processes::signal(pid, Signal::STOP);
-                self.paused.insert(pid);
-            }
-        }
-        self.signal_own_group(Signal::STOP);
-    }
-
-    fn resume(&mut self) {
-        if self.paused.is_empty() {
-            return;
-        }
-
-        for pid in std::mem::take(&mut self.paused) {
-            processes::signal(pid, Signal::CONT);
-        }
-        self.signal_own_group(Signal::CONT);
     }
 
     fn signal_own_group(&self, signal: Signal) {

@@ -20,6 +20,7 @@ mod job_control;
 mod members;
 mod messages;
 mod nested;
+mod pause;
 mod platform;
 mod processes;
 mod relay;

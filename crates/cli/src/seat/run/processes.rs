@@ -162,6 +162,34 @@ pub(super) fn subtrees(table: &ProcessTable, roots: &[i32]) -> ProcessTable {
     members
 }
 
+/// Returns the ids of the processes by generation, beginning with those whose parents are not in the table.
+pub(super) fn generations(table: &ProcessTable) -> Vec<Vec<i32>> {
+    let mut children: BTreeMap<Option<i32>, Vec<i32>> = BTreeMap::new();
+    for (pid, process) in table {
+        children.entry(table.contains_key(&process.parent).then_some(process.parent)).or_default().push(*pid);
+    }
+
+    let roots = children.remove(&None);
+    let next = |parents: &Vec<i32>| {
+        let generation: Vec<i32> = parents.iter().filter_map(|pid| children.remove(&Some(*pid))).flatten().collect();
+        (!generation.is_empty()).then_some(generation)
+    };
+    std::iter::successors(roots, next).collect()
+}
+
+/// Returns the processor time that the processes in `now` have used since `before`. Each root is compared with its own
+/// earlier subtree, because the time of a root that has ended is missing from `now`.
+pub(super) fn cpu_since(before: &ProcessTable, now: &ProcessTable) -> Duration {
+    let cpu = |table: &ProcessTable, root: i32| subtrees(table, &[root]).values().map(|process| process.cpu).sum();
+    let roots = now.iter().filter(|(_, process)| !now.contains_key(&process.parent));
+    roots.map(|(root, _)| Duration::saturating_sub(cpu(now, *root), cpu(before, *root))).sum()
+}
+
+/// Returns true if the process exists, and is not stopped.
+pub(super) fn is_running(pid: i32) -> bool {
+    Pid::from_raw(pid).and_then(find).is_some_and(|process| !process.is_stopped)
+}
+
 fn find(pid: Pid) -> Option<Process> {
     if has_proc() { Process::read(pid.as_raw_pid()) } else { list_with_ps()?.remove(&pid.as_raw_pid()) }
 }
@@ -261,6 +289,25 @@ mod tests {
             started: started.into(),
             cpu: Duration::ZERO,
         }
+    }
+
+    /// Returns a table from rows of id, parent and seconds of processor time.
+    fn table(rows: &[(i32, i32, u64)]) -> ProcessTable {
+        let process = |parent, seconds| Process { parent, cpu: Duration::from_secs(seconds), ..Process::default() };
+        rows.iter().map(|&(pid, parent, seconds)| (pid, process(parent, seconds))).collect()
+    }
+
+    #[test]
+    fn parents_come_before_their_children_whatever_their_ids() {
+        let processes = table(&[(2, 30, 0), (3, 2, 0), (30, 1, 0), (31, 30, 0), (40, 1, 0)]);
+        assert_eq!(generations(&processes), [vec![30, 40], vec![2, 31], vec![3]]);
+    }
+
+    #[test]
+    fn a_process_that_has_ended_hides_no_processor_time() {
+        // 20 ends, 21 computes for 4 s, and 22 only collects the 9 s that its child 23 had used before.
+        let before = table(&[(20, 1, 50), (21, 1, 50), (22, 1, 0), (23, 22, 9)]);
+        assert_eq!(cpu_since(&before, &table(&[(21, 1, 54), (22, 1, 9)])), Duration::from_secs(4));
     }
 
     #[test]
