@@ -22,6 +22,11 @@ MAX_CONNECTED_POSITION = 250
 MAX_BACKOFF_SECONDS = 300.0
 # A wait that is interrupted this early was probably not wanted, and does not count as a denial.
 MAX_WITHDRAWAL_SECONDS = 300.0
+# After an outage of this length, a program without a place holds back, so that those which have started come first.
+MIN_OUTAGE_SECONDS = 60.0
+HOLD_BACK_SECONDS = 15.0
+# The part of a wait in which it no longer holds back, so that it has time for its checkout.
+CHECKOUT_SECONDS = 5.0
 # These obstacles have no queue, so a waiting client asks again.
 LIMIT_CODES = ("seats_per_user", "seats_per_address", "concurrent_users", "too_many", "account_limit", "overcommitted")
 
@@ -52,9 +57,13 @@ class Checkout:
         """Wait for a seat on which work may start. After any exception, the caller must call `abandon`."""
         # Python prints warnings by default, so a wrong address does not look like a long queue.
         report = log.warning
+        # The time since the first of the requests that have gone unanswered in a row.
+        silence: Stopwatch | None = None
         while True:
+            attempt = Stopwatch()
             try:
-                session = self.step()
+                session = self.step_after(silence) if silence else self.step()
+                silence = None
                 if session and session.is_overcommitted:
                     # The other license server would refuse the job. An unused seat keeps its place in the queue.
                     self.give_back(unused=True)
@@ -66,9 +75,30 @@ class Checkout:
                 is_misconfigured = isinstance(error, BadCredential) and not self.created
                 if is_misconfigured or self.age.elapsed() >= max(self.wait, MAX_RETRY_SECONDS):
                     raise
+                silence = silence or attempt
                 report("waiting for the cluster: %s", error)
                 report = log.info
                 time.sleep(max(error.retry_after, TICK_SECONDS))
+
+    def step_after(self, silence: Stopwatch) -> Session | None:
+        """Take the next step after requests have gone unanswered. Hold back if that was long, or has cost the place."""
+        had_place = self.created is not None
+        if not had_place and silence.elapsed() >= MIN_OUTAGE_SECONDS:
+            self.hold_back()
+
+        session = self.step()
+        if had_place and not session and not self.created:
+            self.hold_back()
+        return session
+
+    def hold_back(self) -> None:
+        """Wait for a while after a node has answered. A read shows that, because a checkout would already take the seat."""
+        if self.time_left() <= CHECKOUT_SECONDS:
+            return
+
+        self.nodes.send("GET", "whoami", lambda _: None)
+        log.info("waiting for paused jobs to take their seats again after the outage")
+        time.sleep(min(HOLD_BACK_SECONDS, max(self.time_left() - CHECKOUT_SECONDS, 0)))
 
     def step(self) -> Session | None:
         """Take the next step, or pause at a limit. Return the seat once it has its full lease."""

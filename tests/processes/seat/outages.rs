@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use quartermaster_testkit::{Process, Signal, require, wait_for_text};
+use serde_json::json;
 
 use super::seat_run::{sessions, spawn_seat, wait_for_line, with_seats};
 use crate::harness::Cluster;
@@ -171,4 +172,35 @@ fn parents_do_not_notice_twenty_pauses() {
     for job in &mut jobs {
         job.wait().succeeds();
     }
+}
+
+#[test]
+fn four_paused_jobs_finish_before_eight_that_were_waiting() {
+    let cluster = with_seats(1, 4, LEASE_MS);
+    // As by default, a place lasts less than a lease.
+    cluster.write("PATCH", "/api/v1/seats/sim", &json!({"place_ms": LEASE_MS / 2}));
+    let tunnel = Tunnel::to(cluster.nodes[0].api);
+    let run = format!("run sim --wait 1h --addr http://{}", tunnel.address);
+
+    let solver = "echo $$ >job$QUARTERMASTER_SEAT; until [ -e finish ]; do sleep 0.1; done; echo paused >>results";
+    let mut jobs: Vec<Process> = (0..4).map(|_| spawn_seat(&cluster, &run, solver)).collect();
+    let solvers = [1, 2, 3, 4].map(|seat| wait_for_line(&cluster, &format!("job{seat}")));
+    jobs.extend((0..8).map(|_| spawn_seat(&cluster, &run, "echo waiting >>results")));
+    sessions(&cluster, 12);
+
+    tunnel.cut();
+    std::thread::sleep(std::time::Duration::from_millis(2 * LEASE_MS));
+    sessions(&cluster, 0);
+    for pid in solvers {
+        wait_for_text("(stopped)", || fs::read_to_string(format!("/proc/{pid}/status")).unwrap());
+    }
+    tunnel.repair();
+    sessions(&cluster, 12);
+
+    assert!(!cluster.path("results").exists(), "a job that was waiting has started");
+    fs::write(cluster.path("finish"), "").unwrap();
+    for job in &mut jobs {
+        job.wait().succeeds();
+    }
+    assert_eq!(fs::read_to_string(cluster.path("results")).unwrap().matches("paused").count(), 4);
 }

@@ -7,6 +7,9 @@
 //!
 //! A *limit* is a cap such as the seats per user. It has no queue, so the client polls until there is room. A
 //! supervisor such as `seat run` may cancel a checkout and start another for the same job.
+//!
+//! If an outage of the network outlasts the leases, running and waiting jobs all ask for seats at its end. A job that has
+//! not started then *holds back* for a moment, so that those which have work to lose come first.
 
 use std::time::Duration;
 
@@ -29,6 +32,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
 /// A job that is cancelled within this time was probably not wanted any more, so its wait is not counted as a denial.
 const WITHDRAWAL_PERIOD: Duration = Duration::from_secs(300);
+/// A job without a place holds back if no node has answered for this long. An election takes far less.
+const MIN_OUTAGE: Duration = Duration::from_secs(60);
+/// How long it holds back after the first answer. A paused job asks at least every 10 seconds.
+const HOLD_BACK_TIME: Duration = Duration::from_secs(15);
+/// The part of a wait in which a job no longer holds back, so that it has time for its checkout.
+const CHECKOUT_TIME: Duration = Duration::from_secs(5);
 /// Maximum time spent on leaving the queue. It is long enough for an election.
 pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Effectively forever, but short enough to be added to an `Instant`.
@@ -87,6 +96,10 @@ struct Checkout<'a, P> {
     advance: u64,
     /// The time since the last successful request was sent.
     age: Stopwatch,
+    /// The time since the first of the requests that have gone unanswered in a row.
+    silence: Option<Stopwatch>,
+    /// True if paused jobs may be about to ask for seats.
+    was_cut_off: bool,
 }
 
 /// Checks out a seat. Whenever it has to wait, `progress` gets a message, and the queue entry if that is the reason.
@@ -110,6 +123,8 @@ pub(super) async fn run(
         seat: None,
         advance: 0,
         age: Stopwatch::start(client),
+        silence: None,
+        was_cut_off: options.supervision.is_some_and(|supervision| supervision.was_cut_off),
     };
 
     let result = tokio::select! {
@@ -202,6 +217,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
             // Measure the lease from before the request, so that a slow response cannot make it seem longer.
             let age = Stopwatch::start(self.client);
             let result = match self.seat.clone() {
+                None if self.must_hold_back() => self.hold_back().await,
                 None => self.request_seat().await,
                 Some(seat) if seat.state == SeatState::Waiting => self.wait_in_queue(&seat, is_near).await,
                 Some(seat) => self.claim(&seat).await.map(Some),
@@ -212,12 +228,20 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
                 Ok(None) => {
                     self.report_position()?;
                     self.age = age;
+                    self.silence = None;
+                    self.was_cut_off = false;
                     continue;
                 }
                 Err(error) => error,
             };
 
             let has_lapsed = self.has_lapsed(&error);
+            if is_unserved(&error) {
+                self.was_cut_off |= self.silence.get_or_insert(age).elapsed() >= MIN_OUTAGE;
+            } else {
+                self.was_cut_off = self.silence.take().is_some() && has_lapsed;
+            }
+
             let may_retry =
                 self.is_unavailable(&error) || has_lapsed || (is_limit(&error) && self.request.wait.is_some());
             if !may_retry || Instant::now() >= self.deadline {
@@ -231,6 +255,25 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
                 self.forget_place();
             }
         }
+    }
+
+    /// Returns true if a job that has not started should let others go first, and has the time for that.
+    fn must_hold_back(&self) -> bool {
+        let has_started = self.options.supervision.is_some_and(|supervision| supervision.waiting_since.is_none());
+        self.was_cut_off && !has_started && Instant::now() + CHECKOUT_TIME < self.deadline
+    }
+
+    /// Waits for a while after a node has answered. A read shows that, because a checkout would already take the seat.
+    async fn hold_back(&self) -> Result<Option<SeatAnswer>, ClientError> {
+        let latest = self.deadline - CHECKOUT_TIME;
+        let Ok(probe) = timeout_at(latest, self.client.send(Request::whoami())).await else { return Ok(None) };
+        if let Some(error) = probe.err().filter(is_unserved) {
+            return Err(error);
+        }
+
+        (self.progress)("waiting for paused jobs to take their seats again after the outage", None);
+        sleep_until(latest.min(Instant::now() + HOLD_BACK_TIME)).await;
+        Ok(None)
     }
 
     /// Returns true if the place in the queue is gone, and it was not an operator who has removed it.

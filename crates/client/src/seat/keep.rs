@@ -59,6 +59,7 @@ async fn replace(lease: &mut Lease) -> Result<(), LossReason> {
             short_lease: false,
             patience: FOREVER,
             was_refused: false,
+            was_cut_off: false,
             waiting_since: None,
         }),
     };

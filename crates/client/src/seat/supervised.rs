@@ -28,6 +28,8 @@ pub struct Supervision {
     pub patience: Duration,
     /// True if the license server has just refused this job, which must then not try the withheld seats.
     pub was_refused: bool,
+    /// True if the job has just lost a seat because no node answered. Unless it has started, it lets paused jobs go first.
+    pub was_cut_off: bool,
     /// When the job began to wait, perhaps for another type. It is `None` if a running job replaces a lost seat.
     pub waiting_since: Option<Instant>,
 }

@@ -157,6 +157,8 @@ impl Holder {
             self.say(&format!("warning: {prefix}the seat is lost, because {cause}; starting over"));
         }
 
+        let was_cut_off = slots[index].term().is_some_and(|term| term.end.is_some() && term.failure.is_some());
+
         // If this slot had a seat before, that seat and those of the later slots are given back first, so that the job
         // takes them in order again. `Unused` tells the cluster that the program has not started. For one that has,
         // `Refused` is sent although nothing was refused, because it also keeps the job's place in the queue.
@@ -184,6 +186,7 @@ impl Holder {
             short_lease: self.policy.on_loss != Some(OnLoss::Stop),
             patience: wait.left(),
             was_refused: self.requeues > 0,
+            was_cut_off,
             waiting_since: (!has_started).then_some(wait.started),
         };
         let take = async {
