@@ -22,6 +22,10 @@ POLL_SECONDS = 0.02
 WORK_PER_WAIT = 9
 
 
+def is_silence(failure: SeatError) -> bool:
+    return isinstance(failure, Unserved) and not isinstance(failure, BadCredential)
+
+
 class Keeper:
     def __init__(self, lease: Lease, term: Term, on_lost: Callable[[SeatLost], object] | None, wait: float) -> None:
         self.lease = lease
@@ -125,8 +129,7 @@ class Keeper:
         Such a program usually works on, and the cluster keeps its seat during an outage. Giving up would leave it uncounted.
         """
         failure = self.failure
-        is_silence = failure is None or (isinstance(failure, Unserved) and not isinstance(failure, BadCredential))
-        return is_silence and self.on_lost is None and self.lease.program is None
+        return (failure is None or is_silence(failure)) and self.on_lost is None and self.lease.program is None
 
     def renew(self) -> None:
         pause = 0.0
@@ -170,11 +173,13 @@ class Keeper:
         age = 0.0
         # The time for which the process has been awake since the renewal was due.
         tried = 0.0
+        # The same since the term has ended.
+        overdue = 0.0
         while not self.stopped.wait(TICK_SECONDS):
             previous_age = age
             if self.term is not term:
                 term = self.term
-                previous_age = tried = 0
+                previous_age = tried = overdue = 0
             age = term.age.elapsed()
             if self.is_queued or self.is_excused() or self.term is not term:
                 continue
@@ -186,14 +191,19 @@ class Keeper:
                 tried += TICK_SECONDS
 
             if age >= term.length and (tried >= term.recovery or isinstance(self.failure, RejectedProof)):
-                self.lose(self.cause_of_loss())
+                cause = self.cause_of_loss()
+                # A program with `wait` stands in `check` meanwhile, so it can wait for an answer.
+                if not is_silence(cause) or overdue >= self.replacement_wait:
+                    self.lose(cause)
+            if age >= term.length:
+                overdue += TICK_SECONDS
 
     def cause_of_loss(self) -> SeatError:
         expires = self.term.expires
         # A term ends a moment before its license does, when no proof has been rejected yet.
         if expires and expires.timestamp() <= time.time() + TICK_SECONDS:
             return SeatError("expired", REASONS["expired"])
-        return self.failure or SeatError("unavailable", "no node has renewed it in time")
+        return self.failure or Unserved("unavailable", "no node has renewed it in time")
 
     def lose(self, cause: SeatError) -> None:
         with self.lock:

@@ -35,8 +35,9 @@ class Seat:
     Args:
         issuers: Your public keys in PEM format. The seat must then belong to a license that one of them has signed.
         released: The release date of this version of your program. It is required with `issuers`.
-        wait: The maximum time to wait in the queue, in seconds. Without `on_lost`, an expired seat is also replaced within
-            this time, and `check` blocks meanwhile. With `issuers`, so does the end of the block.
+        wait: The maximum time to wait in the queue, in seconds. Without `on_lost`, the program also waits this long
+            for the end of an outage, and for the replacement of an expired seat. `check` blocks meanwhile. With `issuers`,
+            so does the end of the block.
         on_lost: Called once, in another thread, if the seat is lost. It must tell your work to stop. `sys.exit` would only
             end that thread.
         client: A fixed client name. All processes of an account with this name share one seat, which is never returned,

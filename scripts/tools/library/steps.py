@@ -15,11 +15,12 @@ def test_an_outage_ends_only_the_seats_of_programs_with_a_deadline(neighbor: Cus
     site = cluster.command("cluster", "site").strip()
     customer, other = (neighbor.enter_context(Customer(cluster, site, neighbor.python)) for _ in range(2))
     customer.license()
-    other.license(count=3)
+    other.license(count=5)
 
     job, finishing = customer.job(checks=True), other.job(checks=True)
     program, notified = other.program(checks=True), other.job()
-    for holder in (job, finishing, program, notified):
+    patient, impatient = other.program(checks=True, wait=HOUR), other.program(checks=True, wait=2)
+    for holder in (job, finishing, program, notified, patient, impatient):
         holder.wait_for("entered")
     waiting = customer.job(wait=HOUR).wait_for("position 1")
     seat = customer.sessions()[0]["seat"]
@@ -36,6 +37,7 @@ def test_an_outage_ends_only_the_seats_of_programs_with_a_deadline(neighbor: Cus
     finishing.tell("leave")
     notified.loses("unavailable")
     program.ends_with("lost unavailable")
+    impatient.ends_with("lost unavailable")
     finishing.ends_with("left")
 
     restarted = time.time()
@@ -44,6 +46,7 @@ def test_an_outage_ends_only_the_seats_of_programs_with_a_deadline(neighbor: Cus
     expect("entered" not in waiting.output(), "the second job still waits")
     job.leave()
     waiting.leave()
+    patient.leave()
 
 
 def test_work_that_holds_the_interpreter_lock_keeps_its_seat(customer: Customer) -> None:
