@@ -9,6 +9,7 @@ from threading import Event, Lock, Thread, current_thread
 
 from ._clock import TICK_SECONDS, Stopwatch
 from ._errors import BadCredential, RejectedProof, SeatError, SeatLost, Unserved, log
+from ._guard import GUARD
 from ._lease import Lease
 from ._session import MAX_CLEANUP_SECONDS, MAX_RETRY_SECONDS
 from ._term import REASONS, Term
@@ -58,8 +59,14 @@ class Keeper:
         self.notifier = Thread(target=self.notify, name="quartermaster-on-lost", daemon=False)
 
     def start(self) -> None:
+        self.tell_guard()
         self.watcher.start()
         self.renewer.start()
+
+    def tell_guard(self) -> None:
+        """Let the guard keep the current seat, unless the keeper has stopped. The lock keeps the messages in order."""
+        with self.lock:
+            GUARD.watch(id(self), None if self.stopped.is_set() else self.lease.session, self.lease.is_shared)
 
     def close(self) -> None:
         with self.lock:
@@ -73,6 +80,7 @@ class Keeper:
         finally:
             # Even a lost seat is only returned now, because its work may have continued for a moment.
             self.lease.give_back()
+            self.tell_guard()
 
     def wait_for_renewal(self) -> None:
         """Hold the calling thread while a renewal is due.
@@ -145,6 +153,7 @@ class Keeper:
                 self.failure = None
                 self.work_until = 0
                 pause = 0
+                self.tell_guard()
             except SeatLost as error:
                 self.lose(error)
             except SeatError as error:
@@ -214,6 +223,7 @@ class Keeper:
             self.stopped.set()
             self.wakeup.set()
             self.notifier.start()
+        self.tell_guard()
 
     def notify(self) -> None:
         log.warning("%s", self.loss)

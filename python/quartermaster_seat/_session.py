@@ -51,6 +51,7 @@ class Session:
     def __init__(self, nodes: Nodes, age: Stopwatch, fields: Any) -> None:
         self.nodes = nodes
         self.age = age
+        self.fields = fields
         self.cluster = nodes.cluster
 
         self.id = int(fields["seat"])

@@ -15,12 +15,12 @@ from testkit.node import SLOW_ELECTIONS
 from testkit.process import run
 from testkit.tool import run_main, temp_dir
 
-from library import install, long_call, releases, rules, steps, transport
+from library import guard, install, long_call, outages, releases, rules, steps, transport
 from library.customer import PUBLIC_KEY, Customer, Python
 
 # The tests mostly wait for leases.
 MAX_PARALLEL_TESTS = 16
-MODULES = (steps, long_call, releases, transport, rules)
+MODULES = (steps, outages, guard, long_call, releases, transport, rules)
 TESTS = [test for module in MODULES for name, test in vars(module).items() if name.startswith("test_")]
 
 

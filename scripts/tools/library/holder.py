@@ -1,7 +1,7 @@
 """Holds a seat, and prints what happens. The first argument has the options of `Seat` as JSON.
 
-With the extra option `checks`, the program calls `check` instead of passing `on_lost`. The second argument names a file in
-which the test leaves commands. This runs on every Python that the library supports.
+With the extra option `checks`, the program calls `check` instead of passing `on_lost`, and with `adopts`, it is a subreaper.
+The second argument names a file in which the test leaves commands. This runs on every Python that the library supports.
 """
 
 import ctypes
@@ -9,6 +9,7 @@ import json
 import logging
 import os
 import signal
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -18,6 +19,7 @@ from pathlib import Path
 from quartermaster_seat import Seat, SeatError
 
 START_DIRECTORY = Path.cwd()
+PR_SET_CHILD_SUBREAPER = 36
 
 
 def report(text: str) -> None:
@@ -74,6 +76,12 @@ def obey(seat: Seat, mailbox: Path, checks: bool) -> None:
             os.chdir(START_DIRECTORY)
             with Seat(argument, wait=3600):
                 report("nested")
+        if command == "hold":
+            os.chdir(START_DIRECTORY)
+            Seat(argument).__enter__()
+            report("holding")
+        if command == "spawn":
+            report(f"spawned {subprocess.Popen(['sleep', '600']).pid}")
         if command == "fork":
             if os.fork() == 0:
                 # The child has no thread that could renew the seat, so it must not wait for one.
@@ -87,6 +95,8 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
     options = json.loads(sys.argv[1])
     checks = options.pop("checks", False)
+    if options.pop("adopts", False):
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     if "released" in options:
         options["released"] = date.fromisoformat(options["released"])
 
