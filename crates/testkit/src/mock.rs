@@ -1,6 +1,5 @@
 //! An HTTP server whose responses a test controls.
 
-use std::convert::Infallible;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +18,7 @@ use tokio::sync::oneshot;
 
 use crate::{Response, exchange};
 
-type Body = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
+type Body = StreamBody<BoxStream<'static, Result<Frame<Bytes>, !>>>;
 type BoxError = Box<dyn Error + Send + Sync>;
 
 /// A request that a [`MockServer`] has received.

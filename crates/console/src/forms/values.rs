@@ -1,7 +1,6 @@
 //! Parses the values that a browser submits in a form.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -58,7 +57,7 @@ impl Values {
     /// Parses a multipart body. An uploaded file replaces a text field with the same name.
     async fn multipart(body: Bytes, boundary: String) -> Result<Values> {
         let unreadable = |error: multer::Error| Problem::bad_input(format!("cannot read the form: {error}"));
-        let mut parts = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
+        let mut parts = multer::Multipart::new(stream::iter([Ok::<_, !>(body)]), boundary);
         let mut values = Values::default();
         let mut files = Values::default();
         let mut uploads: Vec<File> = Vec::new();

@@ -4,7 +4,6 @@
 //! checkpoints and drop bulk records, to exercise queries about the past.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -139,7 +138,7 @@ impl InMemory {
         let seq = state.heads.seq;
 
         let mut chunks = Vec::new();
-        let Ok(()) = state::chunks::<Infallible>(&FrozenState { state, usage, ..FrozenState::default() }, |chunk| {
+        let Ok(()) = state::chunks::<!>(&FrozenState { state, usage, ..FrozenState::default() }, |chunk| {
             chunks.push(chunk.to_vec());
             Ok(())
         });

@@ -7,7 +7,6 @@
 //! was to them. The *write batcher* collects small responses and sends them together. See the modules `backlog`,
 //! `limits` and `write_batching`.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -323,12 +322,12 @@ where
             });
             Either::Left(filters.clone().call(request))
         } else {
-            Either::Right(ready(Ok::<_, Infallible>(no_path(request.method().clone(), peer))))
+            Either::Right(ready(Ok::<_, !>(no_path(request.method().clone(), peer))))
         };
 
         response.map(move |Ok(response)| {
             let response = if is_head { without_body(response) } else { response };
-            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, running)))
+            Ok::<_, !>(response.map(|body| ResponseBody::new(body, running)))
         })
     });
 

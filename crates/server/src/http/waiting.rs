@@ -1,6 +1,5 @@
 //! Health checks for a node that is waiting to form a cluster. The node reports that it is alive but not ready.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -17,7 +16,7 @@ const MAX_CONNECTIONS: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Responds to probes until the future is dropped.
-pub async fn serve(listener: TcpListener) -> Infallible {
+pub async fn serve(listener: TcpListener) -> ! {
     let live = warp::path!("livez").map(|| warp::reply::with_status("ok\n", StatusCode::OK));
     let waiting = "this node is waiting to form the cluster: see its log for the reason\n";
     let routes = live.or(warp::any().map(move || warp::reply::with_status(waiting, StatusCode::SERVICE_UNAVAILABLE)));
@@ -30,7 +29,7 @@ pub async fn serve(listener: TcpListener) -> Infallible {
 }
 
 /// Passes each connection to `handle`, with a timeout and a limit on concurrency.
-pub async fn serve_each<F: Future>(listener: TcpListener, handle: impl Fn(TcpStream) -> F) -> Infallible {
+pub async fn serve_each<F: Future>(listener: TcpListener, handle: impl Fn(TcpStream) -> F) -> ! {
     let connections = futures_util::stream::repeat(()).then(|()| listener.accept());
     let serving = connections.for_each_concurrent(MAX_CONNECTIONS, async |accepted| match accepted {
         Ok((stream, _)) => drop(tokio::time::timeout(TIMEOUT, handle(stream)).await),

@@ -4,7 +4,6 @@
 //! An empty node offers a special protocol name (ALPN) in the TLS handshake on its peer port; a node with data never
 //! does. The handshake alone therefore tells whether a node is empty, and it authenticates both sides.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,18 +28,18 @@ pub(crate) async fn answer_probes(
     listener: TcpListener,
     identity: &NodeIdentity,
     contacted_by_member: &AtomicBool,
-) -> Result<Infallible, NodeError> {
+) -> Result<!, NodeError> {
     let mut config = Arc::unwrap_or_clone(peer_server(identity)?);
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
 
-    Ok(serve_each(listener, async |stream| {
+    serve_each(listener, async |stream| {
         // Only a node with data connects without offering the protocol.
         if acceptor.accept(stream).await.is_ok_and(|stream| stream.get_ref().1.alpn_protocol().is_none()) {
             contacted_by_member.store(true, Ordering::Relaxed);
         }
     })
-    .await)
+    .await
 }
 
 /// Returns true if `other` has an empty disk.

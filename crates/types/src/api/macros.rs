@@ -65,7 +65,7 @@ macro_rules! string_enum {
         }
 
         impl std::str::FromStr for $name {
-            type Err = std::convert::Infallible;
+            type Err = !;
 
             fn from_str(word: &str) -> Result<$name, Self::Err> {
                 Ok(word.into())
