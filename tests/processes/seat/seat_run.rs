@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use quartermaster_testkit::{Command, Process, Signal, skip, wait_for, wait_for_text};
+use quartermaster_testkit::{Command, Process, Signal, require, skip, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
@@ -362,4 +362,29 @@ fn an_inner_command_explains_that_it_has_neither_the_outer_credentials_nor_the_o
 
     let with_login = format!("{BINARY} login --token-file token && {BINARY} seat run sim --wait 3s");
     nested(&with_login).exits(75).prints("using the saved login").prints("waiting for another seat of sim");
+}
+
+#[test]
+fn the_slurm_epilog_releases_only_the_seats_of_its_job() {
+    require!(Program("jq"));
+    let cluster = with_seats(1, 3, 900_000);
+    let start = |id| {
+        let command = Command::new(BINARY).args("seat run sim -- sleep 600").env("SLURM_JOB_ID", id);
+        cluster.with_token("token", command).spawn()
+    };
+    let jobs = ["17", "17", "170"].map(start);
+    sessions(&cluster, 3);
+
+    cluster.run("role put seat_manager --right view --right manage_seats").succeeds();
+    cluster.run("user create epilog --role seat_manager --no-password").succeeds();
+    cluster.run("token create --of epilog --out epilog.token").succeeds();
+    // The test supplies the settings.
+    let lines = include_str!("../../../examples/jobs/slurm/epilog.sh").lines();
+    let script = Vec::from_iter(lines.filter(|line| !line.starts_with("export "))).join("\n");
+    let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
+    let epilog = Command::shell(&script).env("SLURM_JOB_ID", "17").env("PATH", path);
+    cluster.with_token("epilog.token", epilog).run().succeeds();
+
+    assert!(sessions(&cluster, 1)[0]["client"].as_str().unwrap().contains(" job 170 "));
+    jobs.iter().for_each(|job| job.signal(Signal::TERM));
 }
