@@ -13,6 +13,7 @@ pub mod columns;
 pub mod convert;
 pub mod credentials;
 pub mod csv;
+pub mod daemons;
 pub mod explanation;
 pub mod fields;
 pub mod health;

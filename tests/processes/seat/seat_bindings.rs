@@ -226,3 +226,29 @@ fn config_apply_creates_changes_and_prunes_bindings() {
     let types = cluster.get(0, "/api/v1/seats");
     assert_eq!((&types["total"], &types["items"][0]["type"]), (&json!(1), &json!("hdl")));
 }
+
+#[test]
+fn a_binding_keeps_what_is_not_named_and_asks_for_the_daemon_only_when_it_is_new() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind old --spare 1").exits(2).prints("give --source and --feature");
+    cluster.run("seat bind old --source eda --feature a --spare 1").succeeds();
+
+    let names = ["a", "a@acme", "a@zenith", "b", "b@acme", "b@zenith"];
+    let meters = names.map(|name| json!({"name": name, "unit": "seats", "daily": false, "limit": 4, "used": 0}));
+    cluster.write(
+        "POST",
+        "/api/v1/sources/eda/readings",
+        &json!({"kind": "flexnet", "licenses": [], "meters": meters}),
+    );
+
+    for (options, feature, spare) in
+        [("--source eda --feature a", "a", 1), ("--feature a@acme", "a@acme", 1), ("--spare 0", "a@acme", 0)]
+    {
+        let bound =
+            cluster.run(&format!("seat bind old {options} -o json")).succeeds().does_not_print("warning").json();
+        assert_eq!((&bound["binding"]["feature"], &bound["binding"]["spare"]), (&json!(feature), &json!(spare)));
+    }
+
+    cluster.run("seat bind new --source eda --feature b").exits(2).prints("--feature b@acme or --feature b@zenith");
+    cluster.run("seat bind new --source eda --feature b --all-daemons").succeeds();
+}

@@ -1,5 +1,6 @@
 //! Settings for a source that is read by running a status program, such as `lmstat`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -44,6 +45,10 @@ impl ProgramConfig {
             _ => (settings.args.clone().unwrap_or_default(), None),
         };
 
+        if settings.kind == SourceKind::Flexnet {
+            check_server_list(settings.server.as_deref().unwrap_or_default())?;
+        }
+
         if settings.features.as_ref().is_some_and(|all| !(1..=MAX_PATTERNS).contains(&all.len())) {
             return Err(format!("features must have 1 to {MAX_PATTERNS} names or patterns"));
         }
@@ -76,6 +81,23 @@ fn arguments(settings: &SourceSettings, tool: &str, option: &str) -> Result<Vec<
     let is_link = settings.program.as_ref().is_some_and(|path| path.ends_with(tool));
     let subcommand = if is_link { None } else { Some(tool) };
     Ok(subcommand.into_iter().chain([option, "-c", server]).map(str::to_owned).collect())
+}
+
+/// Refuses a list of which `lmstat` would read only a part. Colons separate independent servers. Commas only join the three
+/// hosts of a redundant server, of which it reads the first that answers.
+fn check_server_list(list: &str) -> Result<(), String> {
+    for entry in list.split(':').filter(|entry| !entry.contains('/') && entry.matches('@').count() > 1) {
+        let servers: Vec<&str> = entry.split([',', ';', ' ']).filter(|server| !server.is_empty()).collect();
+        let hosts: BTreeSet<&str> = servers.iter().filter_map(|server| Some(server.split_once('@')?.1)).collect();
+        if servers.len() != 3 || hosts.len() != 3 || entry.split(',').count() != 3 {
+            let separated = list.replace(entry, &servers.join(":"));
+            return Err(format!(
+                "lmstat would read only a part of server; write \"{separated}\" for independent servers, and use commas \
+                 only between the three hosts of a redundant one"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn time(key: &str, ms: u64) -> Result<Duration, String> {

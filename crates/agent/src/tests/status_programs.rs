@@ -31,6 +31,10 @@ fn summary(status: &Status) -> Vec<String> {
     features.map(|(name, one)| format!("{name} {:?} of {:?} {:?}", one.used, one.issued, hosts(one))).collect()
 }
 
+fn daemons(status: &Status) -> Vec<String> {
+    summary(&Status { features: status.by_daemon["a"].clone(), ..Status::default() })
+}
+
 #[test]
 fn lmstat_headings_give_the_counts_and_holders_give_the_hosts() {
     let expected = [
@@ -63,8 +67,14 @@ fn a_feature_counts_once_for_each_vendor_daemon() {
             assert_eq!(summary(&status), [r#"a Some(2) of Some(13) {"node7": 2}"#]);
             assert_eq!(format!("{:?}", status.features["a"].expiries), "{Some(2099-12-31): None}");
             assert_eq!(Vec::from_iter(&status.summed), ["a"]);
+            assert_eq!(daemons(&status), ["acme Some(0) of Some(5) {}", r#"zenith Some(2) of Some(8) {"node7": 2}"#]);
         }
     }
+
+    // Idle features name no daemon. With a third daemon, their order no longer tells which two have them.
+    let idle = |daemons: &str| flexnet::parse(&[server, daemons, first, &first.replace('5', "8")].concat()).unwrap();
+    assert_eq!(daemons(&idle(daemon)), ["acme Some(0) of Some(5) {}", "zenith Some(0) of Some(8) {}"]);
+    assert!(idle(&format!("{daemon} other: UP v11.19.6\n")).by_daemon.is_empty());
 
     let one_daemon = flexnet::parse(&[server, first, first].concat()).unwrap();
     assert_eq!(summary(&one_daemon), ["a Some(0) of Some(5) {}"]);
@@ -314,5 +324,31 @@ async fn settings_that_cannot_work_are_rejected() {
         let settings = toml::from_str(&format!("name = 's'\n{settings}")).unwrap();
         let error = check_sources(vec![settings]).await.unwrap_err().to_string();
         assert!(error.contains(why), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_feature_of_several_daemons_is_also_reported_for_each() {
+    for (daemon, expected) in [("acme", &["waves"][..]), ("zenith", &["waves", "waves@acme", "waves@zenith"])] {
+        let lmstat = format!("cat a; sed 's/27000/28000/g; s/acme/{daemon}/' a");
+        let report = read("lmstat", &lmstat, &format!("{FLEXNET}features = ['waves']")).await.report;
+        assert_eq!(Vec::from_iter(report.meters.unwrap().iter().map(|meter| meter.name.as_str())), expected);
+        assert_eq!(report.licenses.unwrap().len(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_list_of_servers_that_lmstat_would_read_in_part_is_refused() {
+    for (server, corrected) in [
+        ("1717@a,1718@a", Some("1717@a:1718@a")),
+        ("1@a, 2@a, 3@a", Some("1@a:2@a:3@a")),
+        ("1@a;1@b;1@c", Some("1@a:1@b:1@c")),
+        ("1@a,1@b,1@c:2@d 2@e", Some("1@a,1@b,1@c:2@d:2@e")),
+        ("1@a,1@b,1@c:2@d", None),
+        ("/opt/a@b,c@d/license.dat", None),
+    ] {
+        let settings = format!("name = 's'\nprogram = '/bin/true'\nkind = 'flexnet'\nserver = '{server}'");
+        let error = check_sources(vec![toml::from_str(&settings).unwrap()]).await.err().map(|error| error.to_string());
+        assert_eq!(error.as_ref().and_then(|error| error.split('"').nth(1)), corrected, "{error:?}");
     }
 }

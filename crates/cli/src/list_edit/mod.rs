@@ -77,8 +77,6 @@ pub(crate) struct Editor<'a> {
     client: &'a Client,
     target: Target<'a>,
     mode: ListMode,
-    /// Options that the restoring command needs besides those of the list.
-    required_options: String,
     /// The version that was read last.
     etag: Option<String>,
     /// The entries that the next write removes, other than those that the user has named with `--remove`.
@@ -102,19 +100,12 @@ impl<'a> Editor<'a> {
             client,
             target,
             mode,
-            required_options: String::new(),
             etag: None,
             losses: Vec::new(),
             announced: Vec::new(),
             remarks: Vec::new(),
             attempts: 0,
         }
-    }
-
-    /// Sets options to include in the printed command that restores lost entries. Without them, that command would
-    /// fail, or would change something else.
-    pub(crate) fn require_options(&mut self, options: String) {
-        self.required_options = options;
     }
 
     /// Reads the object, and starts a new attempt. With `--append` or `--remove`, any failure is an error. A command
@@ -238,7 +229,7 @@ impl<'a> Editor<'a> {
             }
 
             // Without the same client options, the command could go to another cluster.
-            let mut options = vec![self.required_options.clone(), loss.options.clone()];
+            let mut options = vec![loss.options.clone()];
             options.extend(self.context.client.given_options());
             options.retain(|option| !option.is_empty());
             let command = with_name(self.target.command, self.target.name, &options.join(" "));

@@ -6,9 +6,10 @@
 //! This module also prints seat types for the other `seat` commands, because a binding adds fields to them.
 
 use clap::Args;
-use quartermaster_client::types::{Holding, NewSeatBinding, Page, SeatType, Source, SourceHolder};
+use quartermaster_client::types::{Holding, NewSeatBinding, Page, SeatBinding, SeatType, Source, SourceHolder};
 use quartermaster_client::{Client, ClientError, Reply, Request};
 use quartermaster_core::domain::seat::binding::UNIT;
+use quartermaster_presentation::daemons;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::option;
 use quartermaster_types::quantity;
@@ -60,14 +61,16 @@ const FIELDS: [Field; 11] = [
 pub(crate) struct Bind {
     /// Seat type, which is created if it does not exist
     name: String,
-    /// Source of kind flexnet, rlm or command
+    /// Source of kind flexnet, rlm or command; required unless the type is bound
     #[arg(long, value_name = "NAME")]
-    source: String,
-    /// Feature, as `source show` lists it
+    source: Option<String>,
+    /// Feature, as `source show` lists it, such as `sim` or `sim@DAEMON`; required unless the type is bound
     #[arg(long, value_name = "NAME")]
-    feature: String,
-    /// Number of seats to leave free for users who check out between two readings; --append and --remove keep the
-    /// current number [default: 0]
+    feature: Option<String>,
+    /// Add up the seats of all vendor daemons that serve the feature, because the jobs can use each of them
+    #[arg(long)]
+    all_daemons: bool,
+    /// Number of seats to leave free for users who check out between two readings [default: unchanged, or 0]
     #[arg(long, value_name = "N", value_parser = quantity::count::<u64>)]
     spare: Option<u64>,
     /// Reservation of the server that all jobs can use, as `source holders` lists it (repeatable); '' removes them
@@ -80,13 +83,7 @@ pub(crate) struct Bind {
 impl Bind {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
-        let mut binding = NewSeatBinding::new(&self.source, &self.feature);
-        binding.spare = self.spare.unwrap_or(0);
-
-        let reply = match &self.reservations {
-            Some(names) => self.send_with_reservations(context, &client, &mut binding, names).await?,
-            None => client.send(Request::bind_seats(&self.name, &binding)).await?,
-        };
+        let (binding, reply) = self.send(context, &client).await?;
 
         if let Some(reason) = obstacle(&client, &binding).await {
             print::say(&format!("warning: no seats can be granted yet: {reason}"));
@@ -95,35 +92,62 @@ impl Bind {
         show(context, &reply.json()?)
     }
 
-    /// Completes `binding` from the current one, and sends it.
-    async fn send_with_reservations(
-        &self,
-        context: &Context,
-        client: &Client,
-        binding: &mut NewSeatBinding,
-        names: &[String],
-    ) -> Result<Reply, Failure> {
-        let given: Vec<String> = names.iter().filter(|name| !name.is_empty()).cloned().collect();
+    /// Completes the binding from the current one, and sends it.
+    async fn send(&self, context: &Context, client: &Client) -> Result<(NewSeatBinding, Reply), Failure> {
         let target = Target { kind: "seat type", name: &self.name, command: "seat bind" };
         let mut editor = Editor::new(context, client, target, self.mode);
-        editor.require_options(format!("{} {}", option("--source", &self.source), option("--feature", &self.feature)));
 
         loop {
             let seat_type: Option<SeatType> = editor.read(Request::seat_type(&self.name)).await?;
             let current = seat_type.and_then(|seat_type| seat_type.binding);
-            if !self.mode.replaces()
-                && let Some(current) = &current
-            {
-                binding.spare = self.spare.unwrap_or(current.spare);
+            let mut binding = self.complete(current.as_ref())?;
+
+            let is_new =
+                current.as_ref().is_none_or(|old| old.source != binding.source || old.feature != binding.feature);
+            if is_new && !self.all_daemons {
+                require_daemon(client, &binding).await?;
             }
 
-            let reservations = current.map(|current| current.reservations).unwrap_or_default();
-            binding.reservations = Some(editor.apply(&RESERVATIONS, &reservations, &given));
-            if let Some(reply) = editor.write(Request::bind_seats(&self.name, binding)).await? {
-                return Ok(reply);
+            if let Some(names) = &self.reservations {
+                let given: Vec<String> = names.iter().filter(|name| !name.is_empty()).cloned().collect();
+                let reservations = current.map(|current| current.reservations).unwrap_or_default();
+                binding.reservations = Some(editor.apply(&RESERVATIONS, &reservations, &given));
+            }
+            if let Some(reply) = editor.write(Request::bind_seats(&self.name, &binding)).await? {
+                return Ok((binding, reply));
             }
         }
     }
+
+    fn complete(&self, current: Option<&SeatBinding>) -> Result<NewSeatBinding, Failure> {
+        let source = self.source.as_ref().or(current.map(|current| &current.source));
+        let feature = self.feature.as_ref().or(current.map(|current| &current.feature));
+        let (Some(source), Some(feature)) = (source, feature) else {
+            return Err(Failure::usage(format!(
+                "seat type {} is not bound yet, so give --source and --feature",
+                self.name
+            )));
+        };
+
+        let mut binding = NewSeatBinding::new(source, feature);
+        binding.spare = self.spare.or(current.map(|current| current.spare)).unwrap_or(0);
+        Ok(binding)
+    }
+}
+
+/// Fails if several vendor daemons serve the feature. The server would refuse the jobs that start on the others' seats.
+async fn require_daemon(client: &Client, binding: &NewSeatBinding) -> Result<(), Failure> {
+    let reply = client.send(Request::source(&binding.source)).await;
+    let Ok(source) = reply.and_then(|reply| reply.read::<Source>()) else { return Ok(()) };
+    let features = source.meters.iter().map(|meter| meter.name.as_str());
+    let Some(choices) = daemons::choices(features, &binding.feature) else { return Ok(()) };
+
+    let options: Vec<String> = choices.into_iter().map(|choice| option("--feature", choice)).collect();
+    Err(Failure::usage(format!(
+        "several vendor daemons serve {}; name the one that your jobs use with {}, or add --all-daemons",
+        binding.feature,
+        options.join(" or ")
+    )))
 }
 
 async fn warn_of_unknown_reservations(client: &Client, binding: &NewSeatBinding) {

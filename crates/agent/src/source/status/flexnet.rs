@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::{FeatureHolder, Holding};
 
-use super::output::{Expiries, Status, StatusError, add_expiry, expiry, holder};
+use super::daemons::Daemons;
+use super::output::{Expiries, Feature, Status, StatusError, add_expiry, expiry, holder};
 
 /// Phrases which say that a server or a vendor daemon is down.
 const OUTAGES: [&str; 4] =
@@ -66,6 +67,7 @@ impl<'a> RepeatFilter<'a> {
 pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut status = Status { lacks_redundancy: lacks_redundancy(text), ..Status::default() };
     let mut repeats = RepeatFilter::default();
+    let mut daemons = Daemons::default();
     let mut current_feature = None;
 
     for line in text.lines().map(str::trim) {
@@ -78,20 +80,28 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
             if feature.issued.is_none() && holder.state != Holding::Queued {
                 feature.used = feature.used.map(|used| used.saturating_add(holder.seats));
             }
+            if let Some(pool) = daemons.current() {
+                pool.feature.holders.push(holder.clone());
+            }
             feature.holders.push(holder);
         } else if let Some(rest) = line.strip_prefix("Users of ") {
             let (name, counts) = rest.split_once(": ").unwrap_or_default();
             let name = name.trim().trim_matches('"');
             let is_counted = repeats.insert(name) && add_heading(&mut status, name, counts, line);
             current_feature = is_counted.then_some(name);
+            daemons.add_heading(name, counted_seats(counts).filter(|_| is_counted));
         } else if let Some(name) = line.strip_prefix("License server status:") {
             repeats.start_server(name);
             current_feature = None;
-        } else if line.contains(": UP v") {
+        } else if let Some((daemon, _version)) = line.split_once(": UP v") {
+            daemons.add_daemon(daemon);
             repeats.daemons += 1;
         } else if OUTAGES.iter().any(|phrase| line.contains(phrase)) {
             status.outage = Some(line.to_owned());
         } else if let Some(feature) = current_feature.and_then(|name| status.features.get_mut(name)) {
+            if let (Some(pool), Some((_, rest))) = (daemons.current(), line.split_once(", vendor: ")) {
+                pool.daemon = rest.split(',').next();
+            }
             // Only a feature that is in use has this date, and the line does not say for how many seats.
             match line.split_once(", expiry: ").and_then(|(_, date)| expiry(date)) {
                 Some(last_day) => add_expiry(&mut feature.expiries, last_day, None),
@@ -100,7 +110,14 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
             }
         }
     }
+    status.by_daemon = daemons.finish();
     status.finish()
+}
+
+/// Returns the counts of a heading that has seats.
+fn counted_seats(counts: &str) -> Option<Feature> {
+    let Heading::Counted { issued: issued @ 1.., used } = heading(counts)? else { return None };
+    Some(Feature { issued: Some(issued), used: Some(used), ..Feature::default() })
 }
 
 /// Returns true if a section names three servers, but only two of them are up.

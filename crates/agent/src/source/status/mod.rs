@@ -3,12 +3,13 @@
 //! Each feature becomes a meter, and a license for each of its expiry dates. The holders are sent to the cluster as the
 //! survey.
 
+mod daemons;
 pub mod flexnet;
 mod json;
 pub mod output;
 pub mod rlm;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -25,7 +26,7 @@ use quartermaster_types::duration::millis;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use self::output::{Expiries, Feature, Status, StatusError};
+use self::output::{ByDaemon, Expiries, Feature, Status, StatusError};
 use super::fields::{meter, tidy};
 use super::found::Findings;
 use crate::config::status_program::ProgramConfig;
@@ -47,6 +48,8 @@ pub(super) struct StatusProgram {
     kind: SourceKind,
     pub(super) config: ProgramConfig,
     dates: Mutex<ExpiryCache>,
+    /// The features that several vendor daemons have served at some time.
+    ambiguous: Mutex<BTreeSet<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -59,14 +62,14 @@ struct ExpiryCache {
 
 impl StatusProgram {
     pub(super) fn new(kind: SourceKind, config: ProgramConfig) -> StatusProgram {
-        StatusProgram { kind, config, dates: Mutex::default() }
+        StatusProgram { kind, config, dates: Mutex::default(), ambiguous: Mutex::default() }
     }
 
     /// Runs the program. A license expires at the end of its last day in `zone`.
     pub(super) async fn read(&self, zone: &TimeZone) -> Result<Findings, ReadError> {
         let mut findings = Findings::default();
         let began = Instant::now();
-        let Status { mut features, outage, unclear, summed, lacks_redundancy } = self.usage().await?;
+        let Status { mut features, outage, unclear, summed, by_daemon, lacks_redundancy } = self.usage().await?;
 
         let patterns = &self.config.features;
         features
@@ -109,6 +112,7 @@ impl StatusProgram {
 
         let has_dates = self.add_dates(&mut features).await;
         add_meters_and_licenses(&mut findings, &features, zone);
+        self.add_daemons(&mut findings, &mut features, by_daemon).await;
         findings.holders = Some(SourceHolders { interval_ms: millis(self.config.interval), hosts: BTreeMap::new() });
         findings.survey = Some(SourceSurvey {
             partial: outage.is_some(),
@@ -118,6 +122,27 @@ impl StatusProgram {
         });
         findings.unclear = outage.into_iter().chain(unclear).collect();
         Ok(findings)
+    }
+
+    /// Adds a feature `NAME@DAEMON` for each daemon of an ambiguous name. It gets no license, which would count twice.
+    ///
+    /// A name stays ambiguous, so that the failure of one daemon does not take the other's feature away from its binding.
+    async fn add_daemons(&self, findings: &mut Findings, features: &mut BTreeMap<String, Feature>, all: ByDaemon) {
+        let mut ambiguous = self.ambiguous.lock().await;
+        for (name, daemons) in all {
+            if daemons.len() > 1 {
+                ambiguous.insert(name.clone());
+            }
+            if !ambiguous.contains(&name) || !features.contains_key(&name) {
+                continue;
+            }
+
+            for (daemon, feature) in daemons {
+                let name = format!("{name}@{daemon}");
+                findings.meters.push(meter(&name, UNIT, feature.issued, feature.checked_out()));
+                features.insert(name, feature);
+            }
+        }
     }
 
     async fn usage(&self) -> Result<Status, ReadError> {

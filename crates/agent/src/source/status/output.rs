@@ -19,9 +19,14 @@ pub struct Status {
     pub unclear: Vec<String>,
     /// The features whose seats are the sum of several servers or vendor daemons.
     pub summed: BTreeSet<String>,
+    /// The seats of each FlexNet vendor daemon.
+    pub by_daemon: ByDaemon,
     /// True if only two of three redundant servers are up.
     pub lacks_redundancy: bool,
 }
+
+/// Maps the name of a counted feature to its seats in each vendor daemon.
+pub type ByDaemon = BTreeMap<String, BTreeMap<String, Feature>>;
 
 /// The reason why a status program's output has no counts.
 #[derive(Debug, PartialEq, Eq)]

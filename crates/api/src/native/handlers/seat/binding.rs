@@ -15,6 +15,7 @@ use quartermaster_core::domain::seat::types::SeatType;
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seat::{Obstacle, idle_seats};
+use quartermaster_presentation::daemons;
 use quartermaster_presentation::health::{Advice, Finding, kinds, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;
@@ -34,21 +35,35 @@ pub(in crate::native) async fn bind(call: &mut Call) -> Result {
     let binding = Binding { source: request.source.into(), feature: request.feature.into(), spare: request.spare };
     let seat_type = call.path_param(0).into();
     let reservations = request.reservations.map(|names| names.iter().map(|name| name.trim().into()).collect());
-    let previous = call.view().state.seats.bindings.types.get(call.path_param(0));
-    let previous_spare = previous.map_or(0, |bound| bound.binding.spare);
+    let warnings = warnings(&call.view().state, call.path_param(0), &binding, &body);
 
     let command = SeatCommand::Bind { seat_type, binding, reservations };
     let reply = call.submit(Command::Seat(command), &body).await?;
     let response = seat::one(&reply.view.state, call.path_param(0))?;
+    Ok(warnings.iter().fold(response, |response, warning| response.with_warning(warning)))
+}
+
+/// Returns what the caller may have overlooked in a binding. `body` is the request.
+fn warnings(state: &State, seat_type: &str, binding: &Binding, body: &[u8]) -> Vec<String> {
+    let Binding { source, feature, .. } = binding;
+    let previous = state.seats.bindings.types.get(seat_type).map(|bound| &bound.binding);
+    let mut warnings = Vec::new();
 
     // The default is 0, so a request that only changes something else removes the spare seats.
-    if request.spare == 0 && previous_spare > 0 {
-        let removed = counted(previous_spare, "spare seat");
-        return Ok(
-            response.with_warning(&format!("this change removes {removed}; to keep spare seats, give their number"))
-        );
+    let names_spare = serde_json::from_slice::<serde_json::Value>(body).is_ok_and(|body| body.get("spare").is_some());
+    if let Some(previous) = previous.filter(|previous| previous.spare > 0 && !names_spare) {
+        let removed = counted(previous.spare, "spare seat");
+        warnings.push(format!("this change removes {removed}; to keep spare seats, give their number"));
     }
-    Ok(response)
+
+    let meters = state.sources.get(source).into_iter().flat_map(|source| &source.description.meters);
+    if previous.is_none_or(|previous| (&previous.source, &previous.feature) != (source, feature))
+        && let Some(choices) = daemons::choices(meters.map(|meter| meter.name.as_str()), feature)
+    {
+        let choices = choices.join(" or ");
+        warnings.push(format!("{feature} adds up several vendor daemons; if the jobs use only one, bind {choices}"));
+    }
+    warnings
 }
 
 pub(in crate::native) async fn unbind(call: &mut Call) -> Result {
