@@ -45,6 +45,7 @@ EXPECTED_DIFFERENCES = [
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
     (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has passed"),
     (r"/api/v1/cluster", r"\.(applied_seq|digest|rules)", "records were added: newer rules, and the restore"),
+    (r"/api/v1/cluster", r"\.last_removal", "it is only shown until an upgrade is finalized"),
     (r"/api/v1/cluster", r"\.restored_from", "it names the original cluster"),
     (r"/api/v1/cluster", r"\.former_members.*", "the nodes of the old cluster are no longer members"),
     (r"/api/v1/cluster", r"\.backups\.last(_good)?", "a backup does not contain the record of its own completion"),

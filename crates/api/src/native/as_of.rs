@@ -169,6 +169,7 @@ pub(super) fn cluster(live: schema::Cluster, past: &State) -> schema::Cluster {
         must_set_time: false,
         rejected_nodes: Vec::new(),
         former_members: Vec::new(),
+        last_removal: None,
         ..live
     }
 }

@@ -42,15 +42,18 @@ pub fn next_upgrade_step(cluster: &Cluster, time: impl Fn(Timestamp) -> String) 
         return Some(format!("start or remove the nodes that are down: {down}"));
     }
 
-    // The member that was upgraded last decides.
+    // The member that was upgraded last decides, unless one was removed after that.
+    let period = millis(FINALIZE_AFTER);
     let last = cluster.members.iter().min_by_key(|member| member.running_ms)?;
-    let due = cluster.time.millis().saturating_add(millis(FINALIZE_AFTER).saturating_sub(last.running_ms?));
+    let proven = cluster.time.millis().saturating_add(period.saturating_sub(last.running_ms?));
+    let (due, reason) = match cluster.last_removal.map(|removed| removed.millis().saturating_add(period)) {
+        Some(due) if due > proven => (due, format!("{} days after a member was removed", period / DAY_MS)),
+        _ => (proven, format!("when {} has run for {} days", last.name, period / DAY_MS)),
+    };
     Some(format!(
-        "all nodes are upgraded. The upgrade finalizes itself at about {}, when {} has run for {} days, and cannot be \
-        rolled back after that. To finalize now, run {FINALIZE}",
-        time(Timestamp::from_millis(due)),
-        last.name,
-        millis(FINALIZE_AFTER) / DAY_MS
+        "all nodes are upgraded. The upgrade finalizes itself at about {}, {reason}, and cannot be rolled back after \
+        that. To finalize now, run {FINALIZE}",
+        time(Timestamp::from_millis(due))
     ))
 }
 
@@ -114,6 +117,16 @@ mod tests {
                 let (severity, step) = listed(17, [upgraded(1, days), second.clone()]).unwrap();
                 assert!(severity == expected && step.contains(words), "{days} days: {severity}, {step}");
             }
+        }
+    }
+
+    #[test]
+    fn a_removal_moves_the_date_only_if_it_is_recent() {
+        for (removed, words) in [(99, "day 106, 7 days after a member was removed"), (97, "day 105, when n2")] {
+            let last_removal = Some(Timestamp::from_millis(removed * DAY_MS));
+            let cluster = Cluster { last_removal, ..cluster(17, [upgraded(1, 9), upgraded(2, 2)]) };
+            let step = next_upgrade_step(&cluster, |time| format!("day {}", time.millis() / DAY_MS)).unwrap();
+            assert!(step.contains(words), "{step}");
         }
     }
 

@@ -242,7 +242,7 @@ async fn check_quorum_survives(
 }
 
 /// Records the removal in the replicated state, so that the id is never used again.
-async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailable> {
+pub(super) async fn record_removal(shared: &Shared, node: u64) -> Result<(), Unavailable> {
     let is_removed = shared.published.newest().state.nodes.by_id.get(&node).map(|node| node.removed.is_some());
     match is_removed {
         None => Err(refused(format!("node {node} is not a member"))),

@@ -5,17 +5,22 @@
 //! because the leader is upgraded last.
 //!
 //! The newest rules end that possibility. The leader proposes them once every member has run its release for
-//! [`FINALIZE_AFTER`], unless one of them holds the upgrade.
+//! [`FINALIZE_AFTER`], unless one of them holds the upgrade. The same time must have passed since a member was last
+//! removed, because that member may have been the one that held the upgrade back.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use quartermaster_core::domain::cluster::node;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::FINALIZE_AFTER;
+use quartermaster_core::domain::state::{FINALIZE_AFTER, State};
+use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
+use quartermaster_types::duration::millis;
 use tokio::time::{Instant, sleep};
 
-use super::members::system;
+use super::members::{record_removal, system};
 use crate::node::handle::member_statuses;
 use crate::node::report;
 use crate::node::shared::Shared;
@@ -32,6 +37,7 @@ pub(crate) async fn run(shared: &Shared) {
     let mut logged = None;
     while shared.is_upgrading() {
         sleep(POLL_INTERVAL).await;
+        record_missed_removals(shared).await;
         adopt_due_rules(shared).await;
 
         let refusal = check_served(shared, shared.published.newest().state.rules).err();
@@ -66,7 +72,36 @@ fn due_rules(shared: &Shared, members: &[MemberStatus]) -> Option<Rules> {
     if current < oldest {
         return can_adopt(members, oldest).then_some(oldest);
     }
-    proven_rules(members).filter(|&rules| rules > current && shared.leads())
+    proven_rules(members).filter(|&rules| rules > current && shared.leads() && !has_recent_removal(shared, members))
+}
+
+fn has_recent_removal(shared: &Shared, members: &[MemberStatus]) -> bool {
+    let state = &shared.published.newest().state;
+    let is_recent = |removed: Moment| shared.clock.now() < removed.plus_ms(millis(FINALIZE_AFTER));
+    node::last_removal(state).is_some_and(is_recent) || absent_nodes(state, members).next().is_some()
+}
+
+/// Returns the nodes that have joined and are no members, although no removal is recorded. Either step may be under way.
+fn absent_nodes<'a>(state: &'a State, members: &'a [MemberStatus]) -> impl Iterator<Item = u64> + 'a {
+    let present = state.nodes.by_id.iter().filter(|(_, node)| node.removed.is_none()).map(|(id, _)| *id);
+    present.filter(|id| members.iter().all(|member| member.id != *id))
+}
+
+/// Completes the removals that were interrupted after their first step, so that their seven days begin.
+async fn record_missed_removals(shared: &Shared) {
+    if !shared.leads() {
+        return;
+    }
+
+    // A node that still has its ticket may be about to become a member.
+    let state = Arc::clone(&shared.published.newest().state);
+    let members = members(shared);
+    let removed: Vec<u64> = absent_nodes(&state, &members).filter(|id| !state.nodes.tickets.contains_key(id)).collect();
+    for node in removed {
+        if let Err(error) = record_removal(shared, node).await {
+            tracing::debug!(node, %error, "cannot record a removal yet");
+        }
+    }
 }
 
 /// Refuses a client's write while the cluster's `rules` are older than those that this node serves under.

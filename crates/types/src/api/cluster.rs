@@ -68,6 +68,9 @@ pub struct Cluster {
     /// `at`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_members: Vec<FormerMember>,
+    /// The time at which a member was last removed, while an upgrade is not finalized; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_removal: Option<Timestamp>,
 }
 
 /// A node that was removed from the cluster.

@@ -191,3 +191,9 @@ pub(in crate::domain) fn removed(state: &mut State, node: u64) {
     let member = state.nodes.by_id.get_mut(&node).expect("a removed node joined before");
     member.removed = Some(now);
 }
+
+/// Returns the time at which a member was last removed.
+#[must_use]
+pub fn last_removal(state: &State) -> Option<Moment> {
+    state.nodes.by_id.values().filter_map(|node| node.removed).max()
+}

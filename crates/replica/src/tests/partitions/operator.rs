@@ -48,7 +48,7 @@ pub(super) async fn join(testbed: &Testbed) -> u64 {
     id
 }
 
-async fn change(testbed: &Testbed, call: MembersCall) {
+pub(super) async fn change(testbed: &Testbed, call: MembersCall) {
     at_any_node(testbed, async |node, deadline| testbed.change(node.id, call.clone(), deadline).await.ok()).await;
     testbed.note(&format!("done: {call:?}"));
 }

@@ -12,6 +12,7 @@ use super::machine::{Ending, Release};
 use super::operator;
 use super::testbed::{Setup, Testbed};
 use crate::Unavailable;
+use crate::peers::messages::MembersCall;
 use crate::tests::fixture::usage;
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -158,4 +159,27 @@ fn finalizing_by_hand_does_not_rely_on_a_report_from_before_a_rollback() {
         install(testbed, &[2], PREVIOUS).await;
         assert!(matches!(common().await, Err(Unavailable::NeedsUpgrade(text)) if text.contains("node n2 runs")));
     });
+}
+
+#[test]
+fn removing_the_member_that_holds_an_upgrade_leaves_a_week_for_a_rollback() {
+    for rolls_back in [true, false] {
+        cluster_of(PREVIOUS).check(async move |testbed| {
+            install(testbed, &[1, 2], NEW).await;
+            install(testbed, &[3], Release { holds_upgrade: true, ..NEW }).await;
+            pass(20 * DAY).await;
+
+            testbed.end(3, Ending::PowerCut);
+            operator::change(testbed, MembersCall::Remove(3)).await;
+            pass(7 * DAY - Duration::from_secs(600)).await;
+            assert_rules(testbed, OLDEST_SERVED_RULES);
+
+            if rolls_back {
+                install(testbed, &[1, 2], PREVIOUS).await;
+            }
+            pass(Duration::from_secs(600)).await;
+            assert_rules(testbed, if rolls_back { OLDEST_SERVED_RULES } else { NEWEST_RULES });
+            testbed.node(1).insist(usage("s1", 1, 7)).await.expect("the cluster serves");
+        });
+    }
 }

@@ -13,14 +13,14 @@ use hex::FromHex as _;
 use hyper::http::uri::Authority;
 use hyper::{StatusCode, Uri};
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
+use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand, last_removal};
 use quartermaster_core::domain::cluster::restore::Ancestor;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::state::{FINALIZE_AFTER, NEWEST_RULES, State};
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Consistency, MemberStatus, Status, Unavailable, View};
@@ -74,7 +74,14 @@ pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
     } else {
         call.cx.replica.remove(node, call.head.deadline).await?;
     }
-    Ok(done())
+
+    let state = &call.view().state;
+    if state.rules >= NEWEST_RULES {
+        return Ok(done());
+    }
+    let removed = state.nodes.by_id.get(&node).and_then(|node| node.removed).unwrap_or(state.now);
+    let due = schema::Timestamp::from(removed.plus_ms(quartermaster_types::duration::millis(FINALIZE_AFTER)));
+    Ok(done().with_warning(&format!("after this removal, the upgrade finalizes itself no earlier than {due}")))
 }
 
 pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
@@ -224,6 +231,7 @@ pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
             .map(|(&id, conflict)| schema::RejectedNode { id, reason: conflict.to_string() })
             .collect(),
         former_members: former_members(&status, state),
+        last_removal: last_removal(state).filter(|_| state.rules < NEWEST_RULES).map(Into::into),
     }
 }
 
