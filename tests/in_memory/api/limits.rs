@@ -255,6 +255,23 @@ async fn a_stream_of_reports_is_answered_line_by_line() {
     assert!(response.contains("{\"next_report_in_ms\":"), "{}", &response[response.len() - 200..]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sender_that_pauses_gets_its_results_before_the_stream_ends() {
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
+    let mut stream = TcpStream::connect(server.listener.address).await.expect("connects");
+    let head = request("POST /api/v1/usage", "Content-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n");
+    stream.write_all(head.as_bytes()).await.expect("sent");
+
+    let mut response = Vec::new();
+    for sequence in 1..=3 {
+        let line = format!("{{\"slave\":\"S\",\"sequence\":{sequence},\"rows\":[{{\"bytes\":2}}]}}\n");
+        stream.write_all(format!("{:x}\r\n{line}\r\n", line.len()).as_bytes()).await.expect("sent");
+        while String::from_utf8_lossy(&response).matches("accepted").count() < sequence {
+            assert_ne!(timeout(TIMEOUT, stream.read_buf(&mut response)).await.expect("a result").expect("read"), 0);
+        }
+    }
+}
+
 /// A runtime with one thread, which is busy until its sender is dropped.
 fn busy() -> (Runtime, std::sync::mpsc::SyncSender<()>) {
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_time().build().expect("a runtime");

@@ -1,6 +1,7 @@
 //! `usage`: reports usage and shows its history.
 
-pub(super) mod headroom;
+pub(super) mod batches;
+mod headroom;
 pub(super) mod history;
 pub(super) mod report_file;
 
@@ -11,7 +12,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use headroom::HeadroomArgs;
 use history::{Changes, History};
 use quartermaster_client::types::UsageHours;
-use quartermaster_client::{Acknowledged, BacklogReport, Client, ClientError, Report, ReportResult, Request, Row};
+use quartermaster_client::{Acknowledged, Client, ClientError, Report, ReportResult, Request, Row};
 use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::quantity;
@@ -62,8 +63,6 @@ const REPORT_OPTIONS: [&str; 12] = [
 ];
 /// The levels that a license can limit.
 const LICENSED_LEVELS: [&str; 5] = ["shards", "ram_shards", "flash_shards", "nodes", "resource_units"];
-/// Maximum number of reports per request.
-const MAX_REPORTS_PER_REQUEST: usize = 1_000;
 /// Maximum number of results that are formatted at once. Each table row takes two kilobytes until it is printed.
 const MAX_ROWS_AT_ONCE: usize = 20_000;
 
@@ -171,13 +170,14 @@ impl ReportArgs {
             None => vec![self.report()?],
         };
         report_file::check_times(&reports, crate::now()).map_err(Failure::usage)?;
+        let batches = batches::split(&reports, late).map_err(Failure::usage)?;
 
         let client = context.client.connect()?;
         warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
-        let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");
+        let bar = print::bar(batches.len() as u64, "reporting");
         let mut results = Vec::with_capacity(reports.len());
         let mut next_report_in_ms = 0;
-        for batch in reports.chunks(MAX_REPORTS_PER_REQUEST) {
+        for batch in batches {
             let response = if late { report_late(&client, batch).await? } else { client.report(batch).await? };
             results.extend(response.results);
             next_report_in_ms = response.next_report_in_ms;
@@ -230,8 +230,7 @@ impl ReportArgs {
 /// Sends reports that may belong to final days. Recent ones take the same route, because counting them first could close
 /// the gaps in the sequence that the older ones must fill.
 async fn report_late(client: &Client, reports: &[Report]) -> Result<Acknowledged, ClientError> {
-    // An earlier run may have sent the same reports, so there is no time at which they are known to have been unsent.
-    let backlog: Vec<_> = reports.iter().map(|report| BacklogReport::new(report.clone(), None)).collect();
+    let backlog: Vec<_> = reports.iter().map(batches::as_late).collect();
     client.report_late(&backlog).await
 }
 

@@ -2,14 +2,18 @@
 //!
 //! A task parses the body line by line, and submits each chunk of reports as one write. The response has a line for
 //! each report or parse error, and a final line that says how the stream ended.
+//!
+//! A chunk ends at a number of lines, at the size of an ordinary request, or when the sender pauses, because it may be
+//! waiting for the results.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use quartermaster_core::domain::slave::Report;
-use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::{Instant, timeout};
 
 use super::{submit, translate};
 use crate::error::{ApiError, BadRequest};
@@ -20,10 +24,13 @@ use crate::response::Response;
 
 /// Maximum number of reports in one write.
 const MAX_CHUNK_REPORTS: usize = 1_000;
-/// The buffered input is split into lines when it contains a newline or reaches this size.
-const CHUNK_BYTES: usize = 512 << 10;
-/// Maximum number of buffered result chunks, for clients that send the whole stream before they read the response.
-const MAX_BUFFERED_RESULTS: usize = 256;
+/// The lines that have arrived are submitted after this time without further input.
+const MAX_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum number of buffered result lines, for clients that send the whole stream before they read the response.
+const MAX_UNREAD_LINES: usize = 256_000;
+
+/// Some lines of the response, and their share of [`MAX_UNREAD_LINES`].
+type ResultLines = (Bytes, OwnedSemaphorePermit);
 
 /// Starts the response, and spawns a task that reads the stream and submits its reports in chunks.
 pub(in crate::native) fn start(call: &mut Call) -> Result {
@@ -46,15 +53,19 @@ pub(in crate::native) fn start(call: &mut Call) -> Result {
     };
 
     let next_ms = call.view().state.settings.report_interval_ms;
-    let (results, receiver) = mpsc::channel::<std::io::Result<Bytes>>(MAX_BUFFERED_RESULTS);
+    #[expect(clippy::disallowed_methods, reason = "`room` bounds the channel by lines")]
+    let (results, receiver) = mpsc::unbounded_channel::<ResultLines>();
+    let room = Arc::new(Semaphore::new(MAX_UNREAD_LINES));
     tokio::spawn(async move {
-        let mut reports = ReportStream { call: task_call, results, line_number: 0, chunk: Vec::new(), next_ms };
-        let end = tokio::time::timeout(reports.call.cx.limits.stream, reports.run(body)).await;
+        let mut reports =
+            ReportStream { call: task_call, results, room, line_number: 0, chunk: Vec::new(), chunk_bytes: 0, next_ms };
+        let end = timeout(reports.call.cx.limits.stream, reports.run(body)).await;
         reports.finish(end.unwrap_or(Err(BadRequest::TooSlow.into()))).await;
     });
 
-    let chunks =
-        stream::unfold(receiver, |mut receiver| async move { receiver.recv().await.map(|chunk| (chunk, receiver)) });
+    let chunks = stream::unfold(receiver, |mut receiver| async move {
+        receiver.recv().await.map(|(text, _room)| (Ok(text), receiver))
+    });
     Ok(Response::stream("application/x-ndjson", Box::pin(chunks)))
 }
 
@@ -72,10 +83,13 @@ struct LineError {
 /// The state of the task that reads a stream.
 struct ReportStream {
     call: Call,
-    results: mpsc::Sender<std::io::Result<Bytes>>,
+    results: mpsc::UnboundedSender<ResultLines>,
+    room: Arc<Semaphore>,
     line_number: u64,
     /// The lines that have been parsed, but not yet submitted.
     chunk: Vec<Line>,
+    /// The size of those lines in the input.
+    chunk_bytes: usize,
     /// The delay until the next report is due, at most one interval.
     next_ms: u64,
 }
@@ -84,9 +98,7 @@ impl ReportStream {
     async fn run(&mut self, mut body: Body) -> Result<()> {
         let mut buffer = BytesMut::new();
         let mut total_bytes = 0;
-        loop {
-            body.set_deadline(Instant::now() + self.call.cx.limits.chunk);
-            let Some(chunk) = body.next().await? else { break };
+        while let Some(chunk) = self.read(&mut body).await? {
             // These are the byte-order marks of UTF-16.
             if total_bytes == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
                 return Err(bad_body("the stream must be UTF-8, not UTF-16"));
@@ -97,7 +109,7 @@ impl ReportStream {
             }
 
             buffer.extend_from_slice(&chunk);
-            if buffer.len() >= CHUNK_BYTES || buffer.contains(&b'\n') {
+            if chunk.contains(&b'\n') {
                 self.split(&mut buffer).await?;
             }
             if buffer.len() > self.call.cx.limits.body_bytes {
@@ -111,15 +123,35 @@ impl ReportStream {
         self.flush().await
     }
 
+    /// Returns the next part of the input. If that takes a while, first submits what has been parsed.
+    async fn read(&mut self, body: &mut Body) -> Result<Option<Bytes>> {
+        let limit = self.call.cx.limits.chunk;
+        if !self.chunk.is_empty() {
+            body.set_deadline(Instant::now() + limit);
+            match timeout(MAX_PAUSE, body.next()).await {
+                Ok(next) => return Ok(next?),
+                Err(_elapsed) => self.flush().await?,
+            }
+        }
+
+        body.set_deadline(Instant::now() + limit);
+        Ok(body.next().await?)
+    }
+
     /// Removes all complete lines from `buffer` and parses them.
     async fn split(&mut self, buffer: &mut BytesMut) -> Result<()> {
-        while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+        while let Some(end) = memchr::memchr(b'\n', buffer) {
             let line = buffer.split_to(end + 1);
             let line = line.trim_ascii();
             self.line_number += 1;
             if line.is_empty() {
                 continue;
             }
+
+            if !self.chunk.is_empty() && self.chunk_bytes + line.len() > self.call.cx.limits.body_bytes {
+                self.flush().await?;
+            }
+            self.chunk_bytes += line.len();
 
             let line_number = self.line_number;
             let parsed = schema::read_bounded(line).map_err(ApiError::from);
@@ -139,6 +171,9 @@ impl ReportStream {
     /// Submits the parsed lines and sends their results.
     async fn flush(&mut self) -> Result<()> {
         let chunk = std::mem::take(&mut self.chunk);
+        let lines = chunk.len();
+        self.chunk_bytes = 0;
+
         // This has an entry for every line, so that errors and results can be merged in their original order.
         let mut line_errors = Vec::new();
         let mut reports = Vec::new();
@@ -163,12 +198,13 @@ impl ReportStream {
         let (text, next_ms) = submitted.await?;
 
         self.next_ms = self.next_ms.min(next_ms.unwrap_or(u64::MAX));
-        self.send(text).await;
+        self.send(text, lines).await;
         Ok(())
     }
 
-    async fn send(&self, text: Vec<u8>) {
-        if self.results.send(Ok(text.into())).await.is_err() {
+    async fn send(&self, text: Vec<u8>, lines: usize) {
+        let room = Arc::clone(&self.room).acquire_many_owned(lines as u32).await.expect("it is never closed");
+        if self.results.send((text.into(), room)).is_err() {
             tracing::debug!(request = self.call.head.id_text(), "the client disconnected during a usage stream");
         }
     }
@@ -188,7 +224,7 @@ impl ReportStream {
                 }})
             }
         };
-        self.send(format!("{last}\n").into_bytes()).await;
+        self.send(format!("{last}\n").into_bytes(), 0).await;
     }
 }
 
