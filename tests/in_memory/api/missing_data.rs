@@ -205,6 +205,23 @@ async fn a_list_that_is_cut_keeps_the_losses_and_the_newest_silence() {
 }
 
 #[tokio::test]
+async fn short_lived_hosts_do_not_displace_a_forgotten_one() {
+    let estate = Estate::new();
+    estate.pool("web", 100_000, "web-*").await;
+    estate.report("web-steady", 1).await;
+    for thousand in 0..11 {
+        let hosts: Vec<_> = (0..1_000).map(|number| report(&format!("web-{thousand}-{number}"), 1, 1)).collect();
+        estate.run(Command::ReportUsage { reports: hosts.into() });
+    }
+    estate.run_until(3 * DAY);
+    estate.run(Command::ForgetSlave { slave: "web-steady".into() });
+
+    let entries = listed(&estate).await;
+    assert!(entries.len() == 10_000 && entries[0].starts_with("web-steady web forgotten"), "{}", entries[0]);
+    assert!(csv(&estate, &format!("statement?{PERIOD}")).await.concat().contains("web-steady (forgotten)"));
+}
+
+#[tokio::test]
 async fn a_silent_agent_without_slaves_is_listed_under_its_host() {
     let estate = Estate::new();
     estate.pool("web", 100, "web-*").await;

@@ -8,7 +8,7 @@
 //! Most notices prove a *loss*. The others only mean that data may be missing (see [`MissingReason::is_loss`]), and so does
 //! silence, because a host may have been switched off on purpose.
 //!
-//! Every list has the losses first, and old silence last, so that retired hosts cannot displace a fault.
+//! The lists have the losses first, and old silence last, so that retired hosts cannot displace a fault.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -154,7 +154,7 @@ pub fn slaves_text<'a>(slaves: impl Iterator<Item = &'a str>) -> Option<String> 
 }
 
 /// Joins the first `limit` distinct names in alphabetical order. Also returns the number of all distinct names.
-pub fn first_names<'a>(names: impl Iterator<Item = &'a str>, limit: usize) -> (String, usize) {
+fn first_names<'a>(names: impl Iterator<Item = &'a str>, limit: usize) -> (String, usize) {
     let mut all = BTreeSet::new();
     let mut first = Vec::new();
     for name in names {

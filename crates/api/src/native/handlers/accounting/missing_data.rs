@@ -28,7 +28,47 @@ pub(super) fn list(state: &State, shortfalls: &[Shortfall<'_>], notes: &mut Vec<
     if shortfalls.len() > MAX_LISTED {
         notes.push(format!("Only {MAX_LISTED} of {} entries about missing data are listed.", shortfalls.len()));
     }
-    shortfalls.iter().take(MAX_LISTED).map(|shortfall| entry(state, shortfall)).collect()
+
+    let rank =
+        |shortfall: &Shortfall<'_>| Rank::new(shortfall.reason, shortfall.is_loss(), shortfall.holds_final(state));
+    let ranked = shortfalls.iter().map(|shortfall| (rank(shortfall), shortfall)).collect();
+    most_important(ranked, MAX_LISTED).map(|shortfall| entry(state, shortfall)).collect()
+}
+
+/// The importance of an entry, highest first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Loss,
+    HoldsFinal,
+    Notice,
+    Forgotten,
+    Silence,
+}
+
+impl Rank {
+    const fn new(reason: MissingReason, is_loss: bool, holds_final: bool) -> Rank {
+        match reason {
+            _ if is_loss => Rank::Loss,
+            _ if holds_final => Rank::HoldsFinal,
+            MissingReason::Forgotten => Rank::Forgotten,
+            MissingReason::Silent => Rank::Silence,
+            _ => Rank::Notice,
+        }
+    }
+}
+
+/// Returns at most `room` items in the order of their ranks. Forgotten and silent slaves share what the others leave,
+/// because a site can have any number of either.
+fn most_important<T>(mut items: Vec<(Rank, T)>, room: usize) -> impl Iterator<Item = T> {
+    items.sort_by_key(|(rank, _)| *rank);
+    let [forgotten, silent] =
+        [Rank::Forgotten, Rank::Silence].map(|first| items.partition_point(|(rank, _)| *rank < first));
+
+    let shared_room = room.saturating_sub(forgotten);
+    let kept_silences = (items.len() - silent).min(shared_room / 2);
+    let forgotten_end = silent.min(forgotten + shared_room - kept_silences);
+    items.drain(forgotten_end..silent);
+    items.into_iter().take(room).map(|(_, item)| item)
 }
 
 pub(super) fn entry(state: &State, shortfall: &Shortfall<'_>) -> MissingData {
@@ -68,20 +108,20 @@ pub(super) fn can_forget(state: &State, slave: &Slave) -> bool {
 
 /// Returns the CSV cell that lists these entries, as in `web-1 (gap), web-2 (silent)`.
 pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Cell {
-    let mut entries: Vec<_> = entries.into_iter().collect();
-    entries.sort_by_key(|entry| {
-        (
-            !entry.is_loss(),
-            !entry.holds_final,
-            entry.reason == MissingReason::Forgotten,
-            entry.reason == MissingReason::Silent,
-        )
-    });
-    let slaves: Vec<String> = entries.iter().map(|entry| format!("{} ({})", entry.slave, entry.reason)).collect();
+    // A slave can have several entries with one reason, of which the most important counts.
+    let mut ranked: Vec<_> =
+        entries.into_iter().map(|entry| (Rank::new(entry.reason, entry.is_loss(), entry.holds_final), entry)).collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut distinct = BTreeSet::new();
+    ranked.retain(|(_, entry)| distinct.insert((&entry.slave, entry.reason.to_string())));
 
-    let (mut listed, count) = missing_data::first_names(slaves.iter().map(String::as_str), MAX_SLAVES_PER_CELL);
-    if count > MAX_SLAVES_PER_CELL {
-        listed += &format!(" and {} more", count - MAX_SLAVES_PER_CELL);
+    let kept = most_important(ranked, MAX_SLAVES_PER_CELL);
+    let mut slaves: Vec<String> = kept.map(|entry| format!("{} ({})", entry.slave, entry.reason)).collect();
+    slaves.sort_unstable();
+
+    let mut listed = slaves.join(", ");
+    if distinct.len() > slaves.len() {
+        listed += &format!(" and {} more", distinct.len() - slaves.len());
     }
     text("missing_data", &listed)
 }
@@ -149,6 +189,27 @@ pub(super) fn repair(entry: &MissingData) -> &'static str {
         }
         MissingReason::Gap | MissingReason::Forgotten | MissingReason::Other => {
             "set the right figure with `usage adjust`, or accept the loss with the command in the statement"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forgotten_and_silent_slaves_share_the_room_that_others_leave() {
+        for (given, expected) in [
+            ([2, 20, 20], [2, 4, 4]),
+            ([2, 1, 20], [2, 1, 7]),
+            ([2, 20, 1], [2, 7, 1]),
+            ([12, 1, 1], [10, 0, 0]),
+            ([1, 2, 3], [1, 2, 3]),
+        ] {
+            let ranks = [Rank::Loss, Rank::Forgotten, Rank::Silence];
+            let items = (0..3).rev().flat_map(|kind| std::iter::repeat_n((ranks[kind], kind), given[kind]));
+            let kept: Vec<usize> = most_important(items.collect(), 10).collect();
+            assert_eq!([0, 1, 2].map(|kind| kept.iter().filter(|other| **other == kind).count()), expected);
         }
     }
 }
