@@ -353,5 +353,9 @@ predicates! {
         dates_reports_by_cluster_time,
         /// Existing content is a possible overlap with any epoch of another state directory that has one of its watches.
         compares_single_watches,
+        /// A closed day keeps its slaves if few enough have reported on it, however many are known.
+        counts_reporting_slaves_only,
+        /// The removal of a slave is recorded by a long hash, so that it casts no doubt on the reports of others.
+        tells_removed_slaves_apart,
     }
 }

@@ -9,7 +9,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{
     MAX_CLOSED_EPOCHS, MAX_OPEN_EPOCHS, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, Report, ReportRefusal, ReportStatus,
 };
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_17};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, LateUsageReported, result_of};
@@ -128,6 +128,43 @@ fn a_forgotten_slave_gets_only_its_unsent_reports_counted() {
         assert_eq!(submit(&mut world, vec![unsent]), [FORGOTTEN]);
         assert_eq!(totals(&world), (50, 51));
     }
+}
+
+#[test]
+fn removed_slaves_cast_no_doubt_on_others() {
+    for (rules, has_collisions) in [(RULES_17, true), (NEWEST_RULES, false)] {
+        let mut world = after_holiday(rules);
+        let pods = || (0..2_000).map(|number| format!("pod-{number}"));
+        let reports = pods().map(|pod| report(&pod, 1, 1)).collect::<Vec<_>>().into();
+        world.run(world.admin(), Command::ReportUsage { reports });
+        for pod in pods() {
+            world.run(world.admin(), Command::ForgetSlave { slave: pod.into() });
+        }
+
+        let late =
+            |slave: String| BacklogReport { report: Report { slave: slave.into(), ..old(1, 1).report }, ..old(1, 1) };
+        let others = submit(&mut world, (0..500).map(|number| late(format!("host-{number}"))).collect());
+        assert_eq!(others.contains(&FORGOTTEN), has_collisions);
+        assert_eq!(submit(&mut world, pods().map(late).collect()), [FORGOTTEN; 2_000]);
+        assert_eq!(totals(&world).0 == 500, !has_collisions);
+    }
+}
+
+#[test]
+fn a_removal_is_remembered_for_as_long_as_its_days_can_be_reported() {
+    let mut world = after_holiday(NEWEST_RULES);
+    forget(&mut world);
+    for _ in 0..400 {
+        pass_days(&mut world, 1);
+        assert_ne!(submit(&mut world, vec![old(1, 1)]), [LATE]);
+    }
+
+    // A report for a recent day may still claim to have been sent before the removal.
+    let day = world.ledger.state.calendar.today.back(10);
+    let report = Report { time: Some(Moment(world.now - 10 * DAY_MS)), ..report("s", 1, 1) };
+    let sent = |unsent_at| vec![BacklogReport { report: report.clone(), day, unsent_at }];
+    assert_eq!(submit(&mut world, sent(Some(Moment(START)))), [FORGOTTEN]);
+    assert_eq!(submit(&mut world, sent(None)), [ReportStatus::Late(day)]);
 }
 
 #[test]

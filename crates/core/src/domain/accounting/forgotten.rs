@@ -11,8 +11,10 @@
 //!
 //! A restore needs no entry, because it takes the totals and the sequence numbers back to the same point.
 
+use quartermaster_types::duration::DAY_MS;
 use serde::{Deserialize, Serialize};
 
+use super::{Accounting, Part, adjustment};
 use crate::domain::name::Map;
 use crate::domain::slave::spelling::canonical;
 use crate::domain::slave::{Epoch, Epochs, MAX_CLOSED_EPOCHS, Slave};
@@ -23,6 +25,20 @@ use crate::domain::usage::sequence::{self, SequenceStatus, epoch_hash};
 
 /// Maximum number of removed slaves whose sequence numbers are kept.
 const MAX_REMOVED_SLAVES: usize = 10_000;
+/// Maximum number of [`Removals`]. This is enough for 500 a day.
+const MAX_REMOVALS: usize = 200_000;
+/// The number of removals in one part of a checkpoint.
+const REMOVALS_PER_PART: usize = 1_000;
+
+/// The time of each removed slave's last report, by a hash of its id that is too long for collisions (since rules version
+/// 18). Further removals go into [`DiscardedSequences::by_hash`].
+pub(super) type Removals = Map<u64, Moment>;
+
+pub(super) fn removal_parts(removals: &Removals) -> impl Iterator<Item = Part> {
+    let mut entries = removals.iter().map(|(hash, at)| (*hash, *at));
+    let parts = std::iter::repeat_with(move || Vec::from_iter(entries.by_ref().take(REMOVALS_PER_PART)));
+    parts.take_while(|entries| !entries.is_empty()).map(Part::Removals)
+}
 
 /// The latest times at which discarded sequence numbers can have been counted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,12 +66,12 @@ impl DiscardedSequences {
     }
 }
 
-fn slave_key(slave: &str) -> u16 {
-    epoch_hash(&canonical(slave)) as u16
+fn slave_hash(slave: &str) -> u64 {
+    epoch_hash(&canonical(slave))
 }
 
 fn epoch_key(slave: &str, hash: u64) -> u16 {
-    slave_key(slave) ^ (hash as u16)
+    (slave_hash(slave) ^ hash) as u16
 }
 
 /// Records that sequence numbers which were counted up to `at` have been discarded.
@@ -75,7 +91,14 @@ pub(in crate::domain) fn start(state: &mut State) {
 }
 
 pub(in crate::domain) fn slave_removed(state: &mut State, slave: &Slave) {
-    note_discarded(state, slave_key(&slave.id), slave.last_report);
+    let hash = slave_hash(&slave.id);
+    let removals = &mut state.accounting.removals;
+    if state.rules.tells_removed_slaves_apart() && removals.len() < MAX_REMOVALS {
+        let latest = removals.entry(hash).or_default();
+        *latest = slave.last_report.max(*latest);
+    } else {
+        note_discarded(state, hash as u16, slave.last_report);
+    }
 
     let removed = &mut state.accounting.forgotten.removed;
     let has_open_days = slave.last_report >= state.calendar.starts[MAX_LATE_DAYS];
@@ -104,11 +127,21 @@ pub(in crate::domain) fn was_counted(state: &State, report: &ReportRef<'_>, sequ
     })
 }
 
-/// Discards the sequence numbers of removed slaves whose days have all become final.
+/// Discards the sequence numbers of removed slaves whose days have all become final, and the removals whose days can no
+/// longer be reported.
 pub(in crate::domain) fn forget_old(state: &mut State) {
     let final_before = state.calendar.starts[MAX_LATE_DAYS];
     let removed = &mut state.accounting.forgotten.removed;
     *removed = std::mem::take(removed).into_iter().filter(|(_, one)| one.used_before > final_before).collect();
+
+    // The margin covers time zones and clocks that are ahead. A report can still claim an earlier attempt, so the times
+    // go on to apply to all slaves.
+    let oldest = Moment(u64::from(adjustment::first_day(state).back(2).0) * DAY_MS);
+    let Accounting { removals, forgotten, .. } = &mut state.accounting;
+    for (hash, at) in removals.clone().iter().filter(|(_, at)| **at < oldest) {
+        removals.remove(hash);
+        forgotten.all = forgotten.all.max(*at);
+    }
 }
 
 /// Must be called before a slave closes an epoch. If its list of closed epochs is full, records that the oldest one is
@@ -128,12 +161,17 @@ pub(in crate::domain) fn time_back(state: &mut State) {
     let forgotten = &mut state.accounting.forgotten;
     forgotten.all = forgotten.all.min(now);
     forgotten.by_hash = forgotten.by_hash.iter().map(|(key, at)| (*key, now.min(*at))).collect();
+
+    let removals = &mut state.accounting.removals;
+    *removals = removals.iter().map(|(hash, at)| (*hash, now.min(*at))).collect();
 }
 
 /// Returns true if the cluster would recognize every report of this epoch that it has counted at `since` or later.
 pub(in crate::domain) fn remembers(state: &State, id: &str, epoch: &str, since: Moment) -> bool {
     let forgotten = &state.accounting.forgotten;
-    let no_removal_since = forgotten.get(slave_key(id)) < since;
+    let slave_hash = slave_hash(id);
+    let removed = state.accounting.removals.get(&slave_hash).copied().unwrap_or_default();
+    let no_removal_since = forgotten.get(slave_hash as u16).max(removed) < since;
     let Some(slave) = state.slaves.get(id) else { return no_removal_since };
 
     // A slave keeps the hashes of a limited number of closed epochs, so this epoch may have been dropped from a full

@@ -31,7 +31,7 @@ use adjustment::{Adjustment, Target};
 use correction::estimate::{self, Evidence};
 use correction::{Basis, Correction, Corrections};
 use demand::{DayDemand, OpenDemand};
-use forgotten::DiscardedSequences;
+use forgotten::{DiscardedSequences, Removals, removal_parts};
 use late_usage::LateUsage;
 use notice::Notices;
 use seats::{OpenDay, SeatTime, Unit};
@@ -89,8 +89,9 @@ pub struct Accounting {
     settled_days: Map<SlaveId, Vec<Days>>,
     closed_silences: Map<SlaveId, Vec<ClosedSilence>>,
 
-    // This is empty before rules version 18.
+    // These are empty before rules version 18.
     accepted_losses: Map<SlaveId, Vec<AcceptedLoss>>,
+    removals: Removals,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -115,6 +116,7 @@ pub(super) enum Part {
     CorrectionWithBasis(Arc<Correction>, Basis),
     CorrectionWithEvidence(Arc<Correction>, Basis, Evidence),
     AcceptedLosses(SlaveId, Vec<AcceptedLoss>),
+    Removals(Vec<(u64, Moment)>),
 }
 
 impl Accounting {
@@ -139,6 +141,7 @@ impl Accounting {
             settled_days,
             closed_silences,
             accepted_losses,
+            removals,
         } = self;
 
         let [open_seats, open_workers] = open.clone();
@@ -160,7 +163,8 @@ impl Accounting {
             .chain(revised_days.iter().map(|(day, at)| Part::RevisedDay(*day, *at)))
             .chain(settled_days.iter().map(|(slave, days)| Part::SettledDays(slave.clone(), days.clone())))
             .chain(closed_silences.iter().map(|(slave, all)| Part::ClosedSilences(slave.clone(), all.clone())))
-            .chain(accepted_losses.iter().map(|(slave, all)| Part::AcceptedLosses(slave.clone(), all.clone())));
+            .chain(accepted_losses.iter().map(|(slave, all)| Part::AcceptedLosses(slave.clone(), all.clone())))
+            .chain(removal_parts(removals));
         (parts, late_usage, notices)
     }
 
@@ -187,6 +191,7 @@ impl Accounting {
             Part::SettledDays(slave, days) => _ = self.settled_days.insert(slave, days),
             Part::ClosedSilences(slave, all) => _ = self.closed_silences.insert(slave, all),
             Part::AcceptedLosses(slave, all) => _ = self.accepted_losses.insert(slave, all),
+            Part::Removals(removals) => self.removals.extend(removals),
         }
     }
 

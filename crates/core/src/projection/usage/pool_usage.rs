@@ -31,6 +31,7 @@ const MAX_NAMES_PER_POOL: usize = 100;
 /// Maximum number of sourcetypes, and of slaves, that a closed day keeps of all pools. With many pools, each keeps fewer names.
 const MAX_NAMES_OF_ALL_POOLS: usize = 20_000;
 /// With more slaves than this, a closed day keeps none, because finding the largest would delay the end of the day.
+/// Before rules version 18, the slaves that have not reported on that day count too.
 const MAX_SEARCHED_SLAVES: usize = 250_000;
 
 /// Bytes by pool and name.
@@ -79,6 +80,26 @@ impl TopNames {
             smallest(names, room).into_iter().map(move |(Reverse(bytes), name)| ((pool, name.clone()), bytes))
         });
         TopNames { bytes: kept.collect(), room }
+    }
+
+    /// Selects the slaves of a day that has just ended, unless there are too many to consider.
+    fn of_slaves(state: &State, day: Day) -> Option<TopNames> {
+        if state.slaves.len() > MAX_SEARCHED_SLAVES && !state.rules.counts_reporting_slaves_only() {
+            return None;
+        }
+        let active = state.slaves.values().filter(|slave| slave.used.day == day);
+        let active: Vec<_> = active.take(MAX_SEARCHED_SLAVES + 1).collect();
+        if active.len() > MAX_SEARCHED_SLAVES {
+            return None;
+        }
+
+        let entries = active.into_iter().flat_map(|slave| {
+            let used = slave.by_pool.iter().filter(|(_, bytes)| *bytes > 0);
+            used.filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
+        });
+        let entries: Vec<_> = entries.collect();
+        let room = room_for_slaves(state, entries.len());
+        Some(TopNames::select(entries.into_iter(), room))
     }
 
     /// Adds late usage. An unknown name is only added if its pool has room. In a full pool, the name may have been
@@ -194,20 +215,7 @@ impl PoolUsage {
         self.counts.clear();
         let sourcetypes = TopNames::select(open.iter().map(|((pool, name), bytes)| (*pool, name, *bytes)), room);
 
-        let slaves = state.slaves.values().filter(|slave| slave.used.day == day).flat_map(|slave| {
-            slave
-                .by_pool
-                .iter()
-                .filter(|(_, bytes)| *bytes > 0)
-                .filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
-        });
-        let slaves = if state.slaves.len() <= MAX_SEARCHED_SLAVES {
-            let slaves: Vec<_> = slaves.collect();
-            let room = room_for_slaves(state, slaves.len());
-            TopNames::select(slaves.into_iter(), room)
-        } else {
-            TopNames::default()
-        };
+        let slaves = TopNames::of_slaves(state, day).unwrap_or_default();
         self.closed.insert(day, ClosedDay { sourcetypes, slaves });
 
         // If the cluster was down for whole days, those are never closed. They get empty entries for their late

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::name::{Map, SlaveId};
+use crate::domain::slave::Slave;
 use crate::domain::slave::transient::is_transient;
 use crate::domain::state::State;
 use crate::domain::time::Day;
@@ -16,7 +17,7 @@ use crate::projection::select::smallest;
 
 /// Maximum number of slaves on a closed day that is kept. Copying this many takes a few milliseconds.
 pub const MAX_SLAVES_PER_DAY: usize = 10_000;
-/// Maximum number of known slaves, including retired ones, that are searched for active ones.
+/// Maximum number of slaves that are ranked when a day is closed. Before rules version 18, idle ones count too.
 const MAX_SEARCHED_SLAVES: usize = 100_000;
 /// The key of the combined slaves. It is not a valid name, so no slave has it.
 pub(in crate::projection) const COMBINED: &str = "/";
@@ -29,18 +30,12 @@ pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 impl SlaveDays {
     /// Copies each slave's usage of the day that has just closed, and keeps only the latest `max_days` days.
     pub fn close(&mut self, day: Day, state: &State, max_days: usize) {
-        // Since rules version 7, only the slaves with usage count toward the day's limit, so a larger table is
-        // searched. Earlier versions skip the day as soon as the cluster knows too many slaves.
-        let max_slaves = if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY };
-        if state.slaves.len() <= max_slaves {
-            // One slave beyond the limit is enough to show that the day has too many.
-            let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(MAX_SLAVES_PER_DAY + 1);
-            let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
-            if (1..=MAX_SLAVES_PER_DAY).contains(&used.len()) {
-                self.0.insert(day, used);
-            } else if used.len() > MAX_SLAVES_PER_DAY
+        if let Some(active) = active_slaves(state, day) {
+            if (1..=MAX_SLAVES_PER_DAY).contains(&active.len()) {
+                self.0.insert(day, active.iter().map(|(slave, bytes)| (slave.id.clone(), *bytes)).collect());
+            } else if active.len() > MAX_SLAVES_PER_DAY
                 && state.rules.has_transient_slaves()
-                && let Some(combined) = combine_smallest(state, day)
+                && let Some(combined) = combine_smallest(state, &active)
             {
                 self.0.insert(day, combined);
             }
@@ -112,11 +107,22 @@ impl SlaveDays {
     }
 }
 
+/// Returns the slaves that have usage on a day, with their bytes, unless there are too many to consider.
+fn active_slaves(state: &State, day: Day) -> Option<Vec<(&Slave, u64)>> {
+    let limit = if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY };
+    if state.slaves.len() > limit && !state.rules.counts_reporting_slaves_only() {
+        return None;
+    }
+
+    let all = state.slaves.values().map(|slave| (slave.as_ref(), slave.used.on(day)));
+    let active: Vec<_> = all.filter(|(_, bytes)| *bytes > 0).take(limit + 1).collect();
+    (active.len() <= limit).then_some(active)
+}
+
 /// Returns a day's usage with the smallest transient slaves combined, or `None` if there are too many other slaves.
-fn combine_smallest(state: &State, day: Day) -> Option<Map<SlaveId, u64>> {
+fn combine_smallest(state: &State, active: &[(&Slave, u64)]) -> Option<Map<SlaveId, u64>> {
     // Permanent slaves rank before transient ones, and larger slaves before smaller ones.
-    let active = || state.slaves.values().filter(|slave| slave.used.on(day) > 0);
-    let ranked = active().map(|slave| (is_transient(state, slave), Reverse(slave.used.on(day)), &slave.id));
+    let ranked = active.iter().map(|(slave, bytes)| (is_transient(state, slave), Reverse(*bytes), &slave.id));
     let mut kept = smallest(ranked, MAX_SLAVES_PER_DAY);
 
     // The lowest-ranked slave gives up its place to the combined entry. Permanent slaves are never combined, so if it
@@ -127,7 +133,7 @@ fn combine_smallest(state: &State, day: Day) -> Option<Map<SlaveId, u64>> {
     }
 
     let mut used: Map<SlaveId, u64> = kept.into_iter().map(|(_, bytes, id)| (id.clone(), bytes.0)).collect();
-    let total: u64 = active().map(|slave| slave.used.on(day)).sum();
+    let total: u64 = active.iter().map(|(_, bytes)| bytes).sum();
     used.insert(COMBINED.into(), total - used.values().sum::<u64>());
     Some(used)
 }
