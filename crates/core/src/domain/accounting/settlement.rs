@@ -155,7 +155,7 @@ fn pools_named(state: &State, name: Option<&Name>) -> Vec<Option<PoolUid>> {
 
 /// Settles or opens the entries of some pools. As in a statement, an entry belongs to the pool of its last day.
 pub(super) fn mark_pools(state: &mut State, pools: &[Option<PoolUid>], days: Days, sort: Sort, is_settled: bool) {
-    mark(state, sort, is_settled, |state, entry| {
+    mark(state, &Scope::Every(sort), is_settled, |state, entry| {
         let selected = entry.days.overlap(days).filter(|days| pools.contains(&pool_of(state, entry.slave, days.to)));
         selected.into_iter().collect()
     });
@@ -177,7 +177,7 @@ pub(super) fn mark_slaves(state: &mut State, usage: &[&SlaveDay], is_settled: bo
         }
     }
 
-    mark(state, Sort::All, is_settled, |_, entry| {
+    mark(state, &Scope::OfSlaves(days.keys().copied().collect()), is_settled, |_, entry| {
         let of_slave = days.get(entry.slave).into_iter().flatten().copied();
         of_slave.filter(|day| entry.days.contains(*day)).map(Days::only).collect()
     });
@@ -186,8 +186,8 @@ pub(super) fn mark_slaves(state: &mut State, usage: &[&SlaveDay], is_settled: bo
 /// Opens the entries of a slave that were settled with those of its pool. The state does not say which command has settled
 /// a day, so one that has a figure or an adjustment stays as it is.
 pub(super) fn reopen_slave(state: &mut State, slave: &SlaveId, days: Days) {
-    mark(state, Sort::All, false, |state, entry| {
-        let Some(days) = entry.days.overlap(days).filter(|_| entry.slave == slave.as_str()) else { return Vec::new() };
+    mark(state, &Scope::OfSlaves([slave.as_str()].into()), false, |state, entry| {
+        let Some(days) = entry.days.overlap(days) else { return Vec::new() };
         let is_accounted_for = |day: Day| {
             correction::of_slave(state, day, slave).any(|one| one.set.is_some())
                 || adjustment::of_pool(state, day, pool_of(state, slave, day)).next().is_some()
@@ -196,10 +196,17 @@ pub(super) fn reopen_slave(state: &mut State, slave: &SlaveId, days: Days) {
     });
 }
 
+/// The entries that a command considers.
+enum Scope<'a> {
+    Every(Sort),
+    /// The entries of all sorts of these slaves. They are looked up, because a cluster can know millions of others.
+    OfSlaves(BTreeSet<&'a str>),
+}
+
 /// Settles or opens the days that `select` returns for each entry.
-fn mark(state: &mut State, sort: Sort, is_settled: bool, select: impl Fn(&State, &Entry<'_>) -> Vec<Days>) {
+fn mark(state: &mut State, scope: &Scope<'_>, is_settled: bool, select: impl Fn(&State, &Entry<'_>) -> Vec<Days>) {
     let mut selected = Vec::new();
-    for entry in entries(state, sort) {
+    for entry in entries(state, scope) {
         let days = select(state, &entry).into_iter();
         selected.extend(days.map(|days| (SlaveId::from(entry.slave), entry.notice.cloned(), days)));
     }
@@ -220,13 +227,20 @@ fn mark(state: &mut State, sort: Sort, is_settled: bool, select: impl Fn(&State,
     }
 }
 
-fn entries(state: &State, sort: Sort) -> Vec<Entry<'_>> {
+fn entries<'a>(state: &'a State, scope: &Scope<'a>) -> Vec<Entry<'a>> {
+    let (sort, only) = match scope {
+        Scope::Every(sort) => (*sort, None),
+        Scope::OfSlaves(ids) => (Sort::All, Some(ids)),
+    };
+    let is_included = |slave: &str| only.is_none_or(|ids| ids.contains(slave));
     let is_of_sort = |kind: NoticeKind| match kind {
         NoticeKind::Unreadable | NoticeKind::Gap => sort != Sort::Overlap,
         NoticeKind::ExistingContent => sort != Sort::Missing,
         NoticeKind::HostName => false,
     };
-    let notices = notice::all(state).map(|stored| &stored.notice).filter(|notice| is_of_sort(notice.kind));
+    let notices = notice::all(state)
+        .map(|stored| &stored.notice)
+        .filter(|notice| is_of_sort(notice.kind) && is_included(&notice.key.slave));
     let mut entries: Vec<Entry<'_>> = notices
         .map(|it| Entry { slave: &it.key.slave, days: Days { from: it.from, to: it.to }, notice: Some(&it.key) })
         .collect();
@@ -234,14 +248,27 @@ fn entries(state: &State, sort: Sort) -> Vec<Entry<'_>> {
         return entries;
     }
 
+    let (silences, closed, slaves): (Vec<_>, Vec<_>, Vec<_>) = match only {
+        None => (
+            silence::current(state),
+            silence::closed(state).map(|(id, one)| (id.as_str(), one)).collect(),
+            state.slaves.values().collect(),
+        ),
+        Some(ids) => (
+            silence::current_of(state, ids),
+            ids.iter().flat_map(|id| silence::closed_of(state, id).map(|one| (*id, one))).collect(),
+            ids.iter().filter_map(|id| state.slaves.get(id)).collect(),
+        ),
+    };
+
     let mut add = |slave, days| entries.push(Entry { slave, days, notice: None });
-    for (since, slave) in silence::current(state) {
+    for (since, slave) in silences {
         add(slave, Days { from: state.calendar.estimated_day_of(since), to: state.calendar.today });
     }
-    for (slave, closed) in silence::closed(state) {
+    for (slave, closed) in closed {
         add(slave, closed.days);
     }
-    for slave in state.slaves.values() {
+    for slave in slaves {
         // The numbers before an epoch's first report were not skipped.
         for gap in slave.epochs.iter().flat_map(gaps).filter(|gap| gap.first > 0) {
             add(&slave.id, days_of(*gap));

@@ -87,6 +87,19 @@ pub fn current(state: &State) -> Vec<(Moment, &str)> {
     silences
 }
 
+/// Returns the part of [`current`] that has these names, in any order.
+pub(super) fn current_of<'a>(state: &'a State, ids: &BTreeSet<&str>) -> Vec<(Moment, &'a str)> {
+    let hosts = silent_hosts(state);
+    let find = |id: &str| metered(state, state.slaves.get(id).map(AsRef::as_ref).into_iter()).next();
+
+    // Only a search of all slaves shows that a silent host has none.
+    if ids.iter().any(|id| hosts.contains_key(id) && (host_of(id).is_some() || find(id).is_none())) {
+        return current(state).into_iter().filter(|(_, id)| ids.contains(id)).collect();
+    }
+    let slaves = ids.iter().filter_map(|id| find(id));
+    slaves.filter_map(|slave| Some((since(state, slave, &hosts)?, slave.id.as_str()))).collect()
+}
+
 /// Leaves out the slaves that send only levels, because they lack no volume.
 fn metered<'a>(state: &State, slaves: impl Iterator<Item = &'a Slave>) -> impl Iterator<Item = &'a Slave> {
     slaves.filter(|slave| !sends_only_levels(state, slave))
@@ -144,10 +157,14 @@ pub fn closed(state: &State) -> impl Iterator<Item = (&SlaveId, &ClosedSilence)>
     state.accounting.closed_silences.iter().flat_map(|(slave, all)| all.iter().map(move |one| (slave, one)))
 }
 
+pub(super) fn closed_of<'a>(state: &'a State, slave: &str) -> impl Iterator<Item = &'a ClosedSilence> + use<'a> {
+    state.accounting.closed_silences.get(slave).into_iter().flatten()
+}
+
 /// Returns the closed silence of a slave that includes a day.
 #[must_use]
 pub fn closed_on<'a>(state: &'a State, slave: &str, day: Day) -> Option<&'a ClosedSilence> {
-    state.accounting.closed_silences.get(slave)?.iter().find(|one| one.days.contains(day))
+    closed_of(state, slave).find(|one| one.days.contains(day))
 }
 
 /// Closes the silence of a slave that is about to be forgotten. It ends yesterday, because the slave is now retired.
