@@ -28,7 +28,6 @@ use quartermaster_server::node;
 type Cli = quartermaster_cli::Cli<FullServer>;
 
 /// Parses the program's arguments and runs the command. `serve` makes `manual` available in the console.
-#[must_use]
 pub fn main(manual: Manual) -> ExitCode {
     Cli::main(FullServer { manual })
 }

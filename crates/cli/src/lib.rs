@@ -267,7 +267,6 @@ pub struct Context {
 
 impl<S: Server> Cli<S> {
     /// Parses the program's arguments and runs the command.
-    #[must_use]
     pub fn main(server: S) -> ExitCode {
         let _flush = quartermaster_system::stderr::FlushGuard;
         let arguments: Vec<String> = std::env::args_os().map(|argument| argument.to_string_lossy().into()).collect();

@@ -116,8 +116,8 @@ impl Customer {
     /// Returns the license's id, unless it is refused.
     pub(super) fn install(&self, document: &str) -> Option<LicenseId> {
         let license = read_license(document, &self.state().licensing.keys).expect("a license");
-        Some(license.id)
-            .filter(|_| self.accepts(Command::InstallLicense { license: Box::new(license), replaced: None }))
+        let id = license.id;
+        self.accepts(Command::InstallLicense { license: Box::new(license), replaced: None }).then_some(id)
     }
 
     pub(super) fn allow_borrows(&self, lease_ms: u64) {

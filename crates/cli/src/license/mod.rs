@@ -152,7 +152,7 @@ pub(super) enum LicenseCommand {
 macro_rules! volume {
     ($field:ident) => {{
         // This stops the build if a volume has no such field.
-        const _: fn(&types::Term) -> bool = |term| matches!(term, types::Term::Volume { $field: _, .. });
+        const _: fn(&types::Term) -> bool = |term| matches!(term, types::Term::Volume { $field: _exists, .. });
         concat!("/terms/0/", stringify!($field))
     }};
 }

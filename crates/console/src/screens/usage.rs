@@ -344,7 +344,7 @@ async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Secti
         Err(problem) => return section.block(Block::text(sentence(&problem.message))),
     };
 
-    section.note = format!("{} compared with {}", changes.day, &changes.against);
+    section.note = format!("{} compared with {}", changes.day, changes.against);
     let rows = changes.rows.iter().map(|row| {
         let before = row.before_bytes;
         let used = row.used_bytes;

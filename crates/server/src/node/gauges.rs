@@ -19,7 +19,7 @@ const DISK_ROUNDS: u32 = 15;
 pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
     let mut last_leader = None;
     let mut measuring: Option<JoinHandle<()>> = None;
-    for round in 0_u32.. {
+    for round in (0..DISK_ROUNDS).cycle() {
         if let Some(stats) = replica.stats() {
             export(&stats);
         }
@@ -35,7 +35,7 @@ pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
         if let Some(finished) = measuring.take_if(|task| task.is_finished()) {
             drop(finished.await.map_err(resume_panic));
         }
-        if round % DISK_ROUNDS == 0 && measuring.is_none() {
+        if round == 0 && measuring.is_none() {
             // Runs on another thread and is not awaited, because the disk may hang or hold very many files.
             let data_dir = data_dir.clone();
             measuring = Some(tokio::task::spawn_blocking(move || disk(&data_dir)));

@@ -62,7 +62,7 @@ pub fn prints(epoch: &str) -> Option<&str> {
 /// twice, however its watches change.
 #[must_use]
 pub fn shares_watch(left: &str, right: &str) -> bool {
-    let split = |epoch| prints(epoch).unwrap_or_default().as_bytes().chunks_exact(PART_CHARS);
+    let split = |epoch| prints(epoch).unwrap_or_default().as_bytes().as_chunks::<PART_CHARS>().0.iter();
     lineage(left) != lineage(right) && split(left).any(|print| split(right).any(|other| other == print))
 }
 

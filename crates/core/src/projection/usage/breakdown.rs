@@ -249,7 +249,6 @@ impl<'a> Breakdown<'a> {
     }
 
     /// Returns the unsorted rows of a day, given its totals.
-    #[must_use]
     pub fn rows(self, day: Day, totals: &'a DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
         let reported = self.is_adjusted(day).then(|| self.reported_totals(day).unwrap_or_default());
         match (self.by, reported) {
