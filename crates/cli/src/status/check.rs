@@ -297,7 +297,7 @@ async fn ask(options: &ClientOptions) -> Result<Answer, Failure> {
     let (answer, conflict) = tokio::join!(ask_one(options, client.clone()), several_clusters(&client));
     let Some(text) = conflict else { return answer };
 
-    let mut answer = answer.map_err(|_| Failure::failed(text.clone()).hint(SEPARATE_CLUSTERS))?;
+    let mut answer = answer.map_err(|_less_important| Failure::failed(text.clone()).hint(SEPARATE_CLUSTERS))?;
     let item = Fact::new(kinds::STATE_DIFFERS, Topic::Cluster).into_item(text, Advice::new(SEPARATE_CLUSTERS, ""));
     answer.items.insert(0, AttentionItem { kind: "several_clusters".to_owned(), ..item });
     Ok(answer)

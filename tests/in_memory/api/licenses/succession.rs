@@ -221,8 +221,11 @@ async fn check(format: Format, terms: &[(u64, u64)], steps: &[Step]) {
         assert!((1..=4).all(|amount| amounts.contains(&amount) == model.has(amount)), "step {number}: {amounts:?}");
         assert_eq!(site.served(format).await, model.served(), "step {number}: {:?}", model.held);
     }
+    check_warnings(&site, format, model).await;
+}
 
-    // From here on, nobody acts. No fall of the limit may come without a message on the day before.
+/// Lets the days pass while nobody acts. No fall of the limit may come without a message on the day before.
+async fn check_warnings(site: &Site, format: Format, mut model: Model) {
     let mut warned = true;
     for day in model.now / 2..=45 {
         let before = model.served();

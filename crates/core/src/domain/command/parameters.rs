@@ -6,6 +6,7 @@
 use super::{Command, legacy};
 use crate::domain::account::oidc::OidcCommand;
 use crate::domain::account::user::UserCommand;
+use crate::domain::accounting::correction::SlaveDay;
 use crate::domain::cluster::backup::{BackupCommand, ChangeSchedule};
 use crate::domain::cluster::node::{NodeCommand, TicketCommand};
 use crate::domain::cluster::settings::ChangeSettings;
@@ -49,7 +50,7 @@ impl RefusedRequest {
                 let first = licenses.first().map(hex::encode).unwrap_or_default();
                 RefusedRequest::new(&first, &[(Word::LICENSES, Some(licenses.len() as u64))])
             }
-            Command::Mark => RefusedRequest::default(),
+            Command::Mark | Command::ReportNotices(_) => RefusedRequest::default(),
             Command::GrantBuiltin { grant } => RefusedRequest::new(grant.name(), &[]),
             Command::StartGrant(start) => RefusedRequest::new(start.grant.name(), &[]),
             Command::ActivateGroup { group } => RefusedRequest::new(group, &[]),
@@ -68,22 +69,16 @@ impl RefusedRequest {
             Command::ReportLateUsage { reports, .. } => {
                 RefusedRequest::new("", &[(Word::REPORTS, Some(reports.len() as u64))])
             }
-            Command::ReportNotices(_) => RefusedRequest::default(),
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
             Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
             Command::SettleUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),
             Command::AdjustUsage(request) | Command::UndoAdjustment(request) => {
                 RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[])
             }
-            Command::CorrectUsage(request) => {
-                let first = request.usage.first().map_or("", |(usage, _)| &usage.slave);
-                RefusedRequest::new(first, &[(Word::BYTES, request.set)])
-            }
+            Command::CorrectUsage(request) => RefusedRequest::new(first(&request.usage), &[(Word::BYTES, request.set)]),
             Command::AcceptLosses(request) => RefusedRequest::new(&request.slave, &[]),
             Command::ReopenLosses(request) => RefusedRequest::new(&request.slave, &[]),
-            Command::DropEstimates(request) => {
-                RefusedRequest::new(request.usage.first().map_or("", |(usage, _)| &usage.slave), &[])
-            }
+            Command::DropEstimates(request) => RefusedRequest::new(first(&request.usage), &[]),
             Command::Gate(command) => RefusedRequest::new(command.object(), &[]),
             Command::Source(command) => RefusedRequest::new(command.source(), &[]),
             Command::User(command) => user(command),
@@ -108,6 +103,11 @@ impl RefusedRequest {
             Command::RestoreCluster(restore) => RefusedRequest::new(&restore.from, &[(Word::NODE, Some(restore.node))]),
         }
     }
+}
+
+/// Returns the first of the slaves that a command names.
+fn first<T>(usage: &[(SlaveDay, T)]) -> &str {
+    usage.first().map_or("", |(usage, _)| &usage.slave)
 }
 
 fn settings(change: &ChangeSettings, schedule: ChangeSchedule) -> RefusedRequest {

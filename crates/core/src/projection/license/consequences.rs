@@ -301,8 +301,7 @@ impl fmt::Display for Consequence<'_> {
                 name_and_id(license)
             ),
             Consequence::Resumed { license, is_valid } => {
-                let caveat = if *is_valid { "" } else { ", but is not valid" };
-                write!(f, "license {} applies instead{caveat}", name_and_id(license))
+                write!(f, "license {} applies instead{}", name_and_id(license), if *is_valid { "" } else { ", but is not valid" })
             }
             Consequence::Removed(license) => write!(f, "this change removes license {}", name_and_id(license)),
             Consequence::RemovedForGood(license) => {
