@@ -143,7 +143,7 @@ function keepTyped(form) {
   const isKept = (input) =>
     input.name &&
     !["password", "file", "radio"].includes(input.type) &&
-    !["_key", "_previewed", "_files", "_uploads"].includes(input.name);
+    !["_key", "_previewed", "_seen", "_files", "_uploads"].includes(input.name);
   const inputs = [...form.elements].filter(isKept);
   const typed = history.state?.typed;
   for (const input of typed ? inputs : []) {

@@ -7,7 +7,8 @@
 //! 2. If the action needs a preview, the first submission only shows a dry run. The form now carries a fingerprint of
 //!    the previewed request. Every action needs one if its dry run has a warning, or if it removes entries from a list.
 //!    A password never returns to the browser, so its form shows those warnings as soon as it opens.
-//! 3. [`Draft::send`] performs the action if the request still has that fingerprint.
+//! 3. [`Draft::send`] performs the action if the request still has that fingerprint, and no
+//!    [consequence](super::consequences) has appeared since the preview.
 //! 4. If somebody else has changed the subject in the meantime, the API refuses the request. Both changes are then
 //!    merged, and the form is shown again.
 //!
@@ -20,6 +21,7 @@ use quartermaster_types::api::{SignedPosition, TokenAnswer};
 
 use super::acceptance::SHOWN;
 use super::action::{Action, Confirm, NextStep, fingerprint};
+use super::consequences::{Consequences, SEEN};
 use super::field::{Field, Kind};
 use super::issuing::{LicenseForm, Submission};
 use super::subject::{Subject, SubjectState};
@@ -59,6 +61,16 @@ struct Preview {
     sections: Vec<Section>,
     /// True if the user probably has to change the input, for example because it would have no effect.
     needs_input: bool,
+}
+
+impl Preview {
+    /// Says that nothing was saved. The user has pressed the button that saves, and could take this page for its result.
+    fn marked_as_new(mut self) -> Preview {
+        let notice = Notice::new(Tone::Warning, "This is a new preview.")
+            .more("Your input or the cluster has changed since the last one, so review it again.");
+        self.sections.insert(0, Section::new("").block(Block::Notice(notice)));
+        self
+    }
 }
 
 impl<'a> Draft<'a> {
@@ -140,16 +152,51 @@ impl<'a> Draft<'a> {
     /// Returns the warnings of a dry run. An error is left for the real request, whose refusal the journal records.
     async fn warnings(&self, call: Result<Call>) -> Vec<String> {
         let Ok(call) = call else { return Vec::new() };
-        let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
-        self.visit.api.write(&Call { url, ..call }).await.as_ref().map(api::warnings).unwrap_or_default()
+        self.rehearse(call).await.as_ref().map(api::warnings).unwrap_or_default()
     }
 
-    /// Returns the consequences of a new password, which do not depend on it.
-    async fn password_preview(&self) -> Option<Preview> {
+    /// Sends a request as a dry run.
+    async fn rehearse(&self, call: Call) -> Result<Response> {
+        let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
+        self.visit.api.write(&Call { url, ..call }).await
+    }
+
+    /// Returns the warnings about a new password, which do not depend on it.
+    async fn password_warnings(&self) -> Vec<String> {
+        if self.action.subject == Subject::None {
+            return Vec::new();
+        }
         let mut values = self.values.clone();
         password::fill_in_any(&mut values);
-        let section = preview::consequences(&self.warnings(self.action.call(self.visit.param("name"), &values)).await)?;
-        Some(Preview { sections: vec![section], needs_input: true })
+        self.warnings(self.action.call(self.visit.param("name"), &values)).await
+    }
+
+    async fn password_preview(&mut self) -> Option<Preview> {
+        let warnings = self.password_warnings().await;
+        Consequences::of_warnings(&warnings).remember(&mut self.values);
+        Some(Preview { sections: vec![preview::consequences(&warnings)?], needs_input: true })
+    }
+
+    /// Returns the consequences of a request, given the response to its dry run.
+    async fn consequences(&self, response: &Response) -> Consequences {
+        Consequences::of_dry_run(&api::warnings(response), response)
+            .with(preview::access_effects(self.action, response))
+    }
+
+    /// Returns true if a request would now do something that its preview has not shown.
+    async fn has_new_consequences(&self, call: &Call) -> bool {
+        let consequences = if self.field(Kind::Password).is_some() {
+            Consequences::of_warnings(&self.password_warnings().await)
+        } else if self.needs_preview() || self.action.confirm == Confirm::Name {
+            // An error is left for the real request, whose refusal the journal records.
+            let Ok(response) = self.rehearse(call.clone()).await else { return false };
+            self.consequences(&response).await
+        } else {
+            return false;
+        };
+
+        // After a double click, the first request may be the cause of the difference.
+        !consequences.have_been_shown(&self.values) && !was_processed(self.visit, self.values.get(KEY)).await
     }
 
     /// Expands each label in a list of slaves to `label / GUID`, and prepares a warning about unknown names.
@@ -196,6 +243,9 @@ impl<'a> Draft<'a> {
         }
         if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
             return Err(Problem::bad_input("the name does not match, so nothing was changed"));
+        }
+        if Box::pin(self.has_new_consequences(&call)).await {
+            return Ok(None);
         }
         self.action.flow.authorize(self.visit, &self.values).await?;
 
@@ -392,7 +442,8 @@ impl<'a> Draft<'a> {
     /// Returns the preview, if one is due, and remembers which request it describes.
     async fn preview(&mut self) -> Result<Option<Preview>> {
         if self.field(Kind::Password).is_some() {
-            return Ok(self.password_preview().await);
+            let preview = self.password_preview().await;
+            return Ok(if self.was_submitted() { preview.map(Preview::marked_as_new) } else { preview });
         }
 
         let is_due = match self.action.confirm {
@@ -408,15 +459,8 @@ impl<'a> Draft<'a> {
 
         // If the dry run fails, an earlier preview must no longer count.
         let was_previewed = !self.values.take(PREVIEWED).is_empty();
-        let mut preview = self.dry_run().await?;
-
-        // The user has pressed the button that saves, and could take this page for its result.
-        if was_previewed {
-            let notice = Notice::new(Tone::Warning, "This is a new preview.")
-                .more("Your input or the cluster has changed since the last one, so review it again.");
-            preview.sections.insert(0, Section::new("").block(Block::Notice(notice)));
-        }
-        Ok(Some(preview))
+        let preview = self.dry_run().await?;
+        Ok(Some(if was_previewed { preview.marked_as_new() } else { preview }))
     }
 
     async fn dry_run(&mut self) -> Result<Preview> {
@@ -436,8 +480,7 @@ impl<'a> Draft<'a> {
         }
 
         let call = self.call()?;
-        let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
-        let response = self.visit.api.write(&Call { url, ..call.clone() }).await?;
+        let response = self.rehearse(call.clone()).await?;
 
         let preview = if let Some(license) = &mut self.license {
             Preview { sections: license.preview_file(&mut self.values, &response).await?, needs_input: false }
@@ -449,6 +492,7 @@ impl<'a> Draft<'a> {
             Preview { sections, needs_input }
         };
         self.action.flow.remember(&mut self.values, &response);
+        self.consequences(&response).await.remember(&mut self.values);
         self.values.set(PREVIEWED, fingerprint(&call.body));
         Ok(preview)
     }
@@ -512,7 +556,7 @@ impl<'a> Draft<'a> {
             self.values.set(KEY, uuid::Uuid::new_v4().to_string());
         }
         let files = self.license.as_ref().and(LicenseForm::hidden_field(&self.values));
-        let state = [KEY, ETAG, PREVIEWED, SHOWN].into_iter().chain(files).map(str::to_owned);
+        let state = [KEY, ETAG, PREVIEWED, SEEN, SHOWN].into_iter().chain(files).map(str::to_owned);
         let hidden = action.fields.iter().map(Field::initial_name).chain(state);
 
         Form {

@@ -7,6 +7,7 @@ mod action;
 mod action_id;
 mod actions;
 mod changes;
+mod consequences;
 mod draft;
 mod edits;
 mod field;

@@ -101,22 +101,27 @@ fn with_rounded_use(warnings: &str) -> String {
     warnings.split_inclusive(BYTES_IN_USE).map(|part| rounded(part).unwrap_or_else(|| part.to_owned())).collect()
 }
 
-/// Returns the effects of an account change that its form does not show.
-fn access_warnings(action: &Action, response: &Response) -> Option<Section> {
-    let (effect, names) = match action.operation {
-        "setTrust" => {
-            let rules = body::<User>(response).ok()?.broad_trust;
-            (
-                "These rules do not identify a project, so they may admit strangers",
-                rules.iter().map(ToString::to_string).collect(),
-            )
-        }
-        "setLinks" => ("These people leave the group", body::<UserGroup>(response).ok()?.left),
-        _ => return None,
-    };
+/// Returns each effect of an account change that its form does not show.
+pub(super) fn access_effects(action: &Action, response: &Response) -> Vec<String> {
+    access_change(action, response).map(|(_, names)| names).unwrap_or_default()
+}
 
+fn access_warnings(action: &Action, response: &Response) -> Option<Section> {
+    let (effect, names) = access_change(action, response)?;
     let notice = Notice::new(Tone::Warning, format!("{effect}: {}", names.join("; ")));
     (!names.is_empty()).then(|| Section::new("Effects on access").block(Block::Notice(notice)))
+}
+
+fn access_change(action: &Action, response: &Response) -> Option<(&'static str, Vec<String>)> {
+    match action.operation {
+        "setTrust" => {
+            let rules = body::<User>(response).ok()?.broad_trust;
+            let effect = "These rules do not identify a project, so they may admit strangers";
+            Some((effect, rules.iter().map(ToString::to_string).collect()))
+        }
+        "setLinks" => Some(("These people leave the group", body::<UserGroup>(response).ok()?.left)),
+        _ => None,
+    }
 }
 
 /// Returns warnings about irreversible effects of a settings change that its values do not reveal.

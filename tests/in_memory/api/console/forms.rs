@@ -215,7 +215,8 @@ async fn a_form_from_another_site_is_refused() {
         .is(403, "only over HTTPS");
     let form = desk.get(&format!("{target}&_confirmed=web")).await;
     form.is(200, "cannot be undone");
-    let body = format!("_confirmed=web&_etag={}", super::encode(&form.form()["_etag"]));
+    let [etag, seen] = ["_etag", "_seen"].map(|name| super::encode(&form.form()[name]));
+    let body = format!("_confirmed=web&_etag={etag}&_seen={seen}");
     desk.ask("POST", target, &[host, ("origin", "https://qm.example")], &body).await.is(303, "");
     let cookie = super::head("GET", "/", &[("cookie", &desk.cookie)]).headers;
     assert_eq!(desk.cluster.ask("GET", "/api/v1/pools", cookie, "").await.0.status, 401, "the API takes no cookie");

@@ -8,6 +8,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::Duration;
 
 use hyper::Method;
+use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_core::signing::keys::SigningKey;
@@ -20,6 +21,8 @@ use super::proposal::{Change, Proposal};
 use super::{blocking, internal};
 use crate::api::{Api, Call, Problem, Result, header};
 use crate::forms::Values;
+use crate::forms::action::Action;
+use crate::forms::consequences::Consequences;
 use crate::forms::draft::{KEY, PREVIEWED, REASON, was_processed};
 use crate::url::Url;
 use crate::visit::Visit;
@@ -38,7 +41,12 @@ pub(super) enum Confirmation {
 }
 
 /// Installs the proposal if the form confirms it.
-pub(super) async fn confirm(visit: &Visit, proposal: &Proposal, values: &Values) -> Result<Confirmation> {
+pub(super) async fn confirm(
+    visit: &Visit,
+    action: &Action,
+    proposal: &Proposal,
+    values: &Values,
+) -> Result<Confirmation> {
     let key = values.get(KEY);
     if key.is_empty() || values.get(PREVIEWED).is_empty() {
         return Ok(Confirmation::Missing);
@@ -49,15 +57,14 @@ pub(super) async fn confirm(visit: &Visit, proposal: &Proposal, values: &Values)
 
     // A key cannot be deleted, so the licenses are judged before one is made.
     let is_previewed = proposal.fingerprint().as_deref() == Some(values.get(PREVIEWED));
-    let judgment = if is_previewed {
-        Some(proposal.judge(visit, Url::api("license-warnings")).await.map(|(_, warnings)| warnings))
-    } else {
-        None
-    };
+    let judgment = if is_previewed { Some(proposal.rehearse(visit, action).await) } else { None };
 
     // This is checked last, because another confirmation may be the cause of a changed plan or a refusal.
     if !was_processed(visit, key).await {
-        let Some(warnings) = judgment.transpose()? else { return Ok(Confirmation::Missing) };
+        let was_shown = |(response, warnings): &(Response, Vec<String>)| {
+            Consequences::of_dry_run(warnings, response).have_been_shown(values)
+        };
+        let Some((_, warnings)) = judgment.transpose()?.filter(was_shown) else { return Ok(Confirmation::Missing) };
         let changes = proposal.changes.clone();
         let label = key_label(visit);
         let calls = blocking(move || sign(&changes, &label)).await?;

@@ -56,7 +56,7 @@ impl<'a> LicenseForm<'a> {
         }
         let Some(proposal) = &self.proposal else { return Ok(Submission::SignedFile) };
 
-        match Box::pin(confirm(self.visit, proposal, values)).await? {
+        match Box::pin(confirm(self.visit, self.action, proposal, values)).await? {
             Confirmation::Missing => Ok(Submission::NeedsPreview),
             Confirmation::Done { record, warnings } => {
                 let mut warnings = acceptance::without_command(self.action, warnings);
@@ -105,7 +105,7 @@ impl<'a> LicenseForm<'a> {
         }
         let Some(proposal) = &self.proposal else { return Ok(None) };
 
-        let mut sections = Box::pin(proposal.sections(self.visit, self.action)).await?;
+        let mut sections = Box::pin(proposal.sections(self.visit, self.action, values)).await?;
 
         // Each preview gets an idempotency key of its own.
         values.set(KEY, "");

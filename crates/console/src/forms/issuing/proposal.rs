@@ -12,7 +12,8 @@ use super::blocking;
 use super::copies::Question;
 use crate::api::{Call, Problem, Result, body};
 use crate::forms::action::{Action, fingerprint};
-use crate::forms::{acceptance, installation, preview};
+use crate::forms::consequences::Consequences;
+use crate::forms::{Values, acceptance, installation, preview};
 use crate::screens::licenses;
 use crate::url::Url;
 use crate::view::{Block, Cell, Input, Notice, Prose, Section, Table, Tone, joined, sentence};
@@ -76,7 +77,7 @@ impl Proposal {
 
     /// Lets the API judge the changes as if their keys were trusted, and returns its response and its warnings. Fails
     /// if it would refuse one of them. `url` may ask for more than the warnings.
-    pub(super) async fn judge(&self, visit: &Visit, url: Url) -> Result<(Response, Vec<String>)> {
+    async fn judge(&self, visit: &Visit, url: Url) -> Result<(Response, Vec<String>)> {
         let call = Call::new(Method::POST, url.with("shows_replaced", true), json!(self.planned().await?).to_string());
         let response = visit.api.write(&call).await?;
         let LicenseWarnings { warnings, refused, .. } = body(&response)?;
@@ -87,8 +88,19 @@ impl Proposal {
         Ok((response, warnings.iter().map(|text| sentence(&visit.clock.localize(text))).collect()))
     }
 
-    /// Returns the sections of the preview. The effects are only known once all questions are answered.
-    pub(super) async fn sections(&self, visit: &Visit, action: &Action) -> Result<Vec<Section>> {
+    /// Like [`Proposal::judge`], with all effects that a preview shows.
+    pub(super) async fn rehearse(&self, visit: &Visit, action: &Action) -> Result<(Response, Vec<String>)> {
+        let mut url = preview::dry_run_url(visit, action, Url::api("license-warnings"));
+        // The license that is being renewed may have been replaced since the form was opened.
+        if action.subject.load(visit).await.is_err() {
+            url = url.with("instead_of", "");
+        }
+        self.judge(visit, url).await
+    }
+
+    /// Returns the sections of the preview, and remembers its consequences. Those are only known once all questions are
+    /// answered.
+    pub(super) async fn sections(&self, visit: &Visit, action: &Action, values: &mut Values) -> Result<Vec<Section>> {
         let rows = self.rows.iter().map(|row| row.cells(visit));
         let list = Section::new("The licenses")
             .block(Table::new(&["License", "Result", "Grants", "Expires"], rows).or("There are none."))
@@ -98,12 +110,8 @@ impl Proposal {
             return Ok(vec![list]);
         }
 
-        let mut url = preview::dry_run_url(visit, action, Url::api("license-warnings"));
-        // The license that is being renewed may have been replaced since the form was opened.
-        if action.subject.load(visit).await.is_err() {
-            url = url.with("instead_of", "");
-        }
-        let (response, warnings) = self.judge(visit, url).await?;
+        let (response, warnings) = self.rehearse(visit, action).await?;
+        Consequences::of_dry_run(&warnings, &response).remember(values);
         let mut sections = Vec::from_iter(preview::consequences(&acceptance::without_command(action, warnings)));
         sections.extend(installation::sections(visit, list, &response).await);
         Ok(sections)

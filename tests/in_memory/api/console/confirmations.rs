@@ -1,0 +1,143 @@
+//! A confirmation does no more than its preview has shown.
+
+use serde_json::{Value, json};
+
+use super::{Answer, Desk, PASSWORD, between, signed, unescape};
+
+const NEW_PREVIEW: &str = "This is a new preview.";
+
+/// What happens between a preview and its confirmation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Meanwhile {
+    /// Only today's usage grows.
+    Usage,
+    /// Ann's waiting job gets its seat.
+    JobStarts,
+    /// The license `Other` is removed.
+    QuotaDrops,
+    /// A slave that the pool's pattern matches reports for the first time.
+    SlaveAppears,
+    /// Ann starts waiting for the type that is bound.
+    JobQueues,
+}
+
+/// Returns a desk with two licenses, and a user whose job waits for the one seat.
+async fn desk() -> Desk {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Other", "quota": "10GB", "expires": "2026-12-20"})).await;
+    desk.api("POST", "users", json!({"name": "ann", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    desk.api("PUT", "user-groups/lab", json!({"members": ["ann"]})).await;
+    desk.api("PUT", "roles/unused", json!({"rights": ["view"]})).await;
+    desk.api("POST", "pools", json!({"name": "db", "stack": "enterprise", "quota": "1GB", "slaves": ["db-*"]})).await;
+    desk.api("PUT", "seats/bound/binding", json!({"source": "eda", "feature": "sim"})).await;
+    desk.api("POST", "usage", json!({"slave": "idle", "sequence": 1, "rows": []})).await;
+    desk.queue("review").await;
+    desk
+}
+
+impl Desk {
+    async fn queue(&self, seat_type: &str) {
+        let body = json!({"type": seat_type, "queue": true}).to_string();
+        let (status, text) = self.cluster.ask_as("ann", "POST", "/api/v1/sessions", &body).await;
+        assert_eq!(status, 202, "{text}");
+    }
+
+    async fn license_id(&self, label: &str) -> String {
+        self.read(&format!("licenses?search={label}")).await["items"][0]["id"].as_str().expect("an id").to_owned()
+    }
+
+    async fn let_happen(&self, meanwhile: Meanwhile) {
+        let report = |slave| json!({"slave": slave, "sequence": 2, "rows": [{"bytes": 700 << 20}]});
+        match meanwhile {
+            Meanwhile::Usage => drop(self.api("POST", "usage", report("web-1")).await),
+            Meanwhile::SlaveAppears => drop(self.api("POST", "usage", report("db-1")).await),
+            Meanwhile::JobStarts => drop(self.api("DELETE", "sessions/1", Value::Null).await),
+            Meanwhile::JobQueues => self.queue("bound").await,
+            Meanwhile::QuotaDrops => {
+                self.api("DELETE", &format!("licenses/{}", self.license_id("Other").await), Value::Null).await;
+            }
+        }
+    }
+
+    /// Presses the button that saves, after typing whatever the form asks for again.
+    async fn confirm(&self, preview: &Answer) -> Answer {
+        let name = between(&preview.text, "Type “", "” to confirm").next().map(unescape);
+        let mut typed = Vec::from_iter(name.as_deref().map(|name| ("_confirmed", name)));
+        if preview.text.contains("name=\"_repeated\"") {
+            typed.extend([("password", "another password"), ("_repeated", "another password")]);
+        }
+        self.send(preview, &typed).await
+    }
+}
+
+/// A form's address, its input, and the change that gives it a new consequence, if any can.
+type Case = (&'static str, Vec<(&'static str, String)>, Option<Meanwhile>);
+
+fn cases() -> Vec<Case> {
+    use Meanwhile::{JobQueues, JobStarts, QuotaDrops, SlaveAppears};
+    let typed = |name, text: &str| vec![(name, text.to_owned())];
+    let license = |quota| typed("text", &signed(json!({"quota": quota, "seats": [{"type": "review", "count": 1}]})));
+    vec![
+        ("install-license", license("5GB"), None),
+        ("issue-license", typed("quota", "5GB"), None),
+        ("renew-license?name=ACME", license("100GB"), None),
+        ("replace-license?name=ACME", license("50GB"), Some(QuotaDrops)),
+        ("accept-expiry?name=OTHER", vec![], None),
+        ("remove-license?name=OTHER", vec![], None),
+        ("revoke-license?name=OTHER", vec![], None),
+        ("activate-group?name=Enterprise", vec![], None),
+        ("edit-pool?name=db", typed("slaves", ""), Some(SlaveAppears)),
+        ("delete-pool?name=db", vec![], None),
+        ("forget-slave?name=idle", vec![], None),
+        ("release-seat?name=2", vec![], Some(JobStarts)),
+        ("cancel-waiting?name=review", typed("user", "ann"), None),
+        ("unbind-seats?name=bound", vec![], Some(JobQueues)),
+        ("edit-user?name=ann", typed("disabled", "true"), Some(JobStarts)),
+        ("set-password?name=ann", vec![], Some(JobStarts)),
+        ("delete-user?name=ann", vec![], Some(JobStarts)),
+        ("edit-user-group?name=lab", typed("members", ""), None),
+        ("delete-user-group?name=lab", vec![], None),
+        ("delete-role?name=unused", vec![], None),
+        ("edit-settings", typed("retention_days", "60"), None),
+    ]
+}
+
+#[tokio::test]
+async fn every_form_asks_again_for_a_new_kind_of_consequence_and_not_for_usage() {
+    for (form, typed, cause) in cases() {
+        for meanwhile in [Meanwhile::Usage].into_iter().chain(cause) {
+            let desk = desk().await;
+            let form = form.replace("ACME", &desk.license_id("Acme").await);
+            let mut preview =
+                desk.get(&format!("/ui/do/{}", form.replace("OTHER", &desk.license_id("Other").await))).await;
+            if !typed.is_empty() {
+                let typed: Vec<(&str, &str)> = typed.iter().map(|(name, text)| (*name, text.as_str())).collect();
+                preview = desk.send(&preview, &typed).await;
+            }
+            preview.is(200, "");
+
+            desk.let_happen(meanwhile).await;
+            let records = desk.cluster.in_memory.view().state.heads.seq;
+            let mut answer = desk.confirm(&preview).await;
+            if meanwhile != Meanwhile::Usage {
+                answer.is(200, NEW_PREVIEW);
+                assert_eq!(desk.cluster.in_memory.view().state.heads.seq, records, "{form} has saved something");
+                answer = desk.confirm(&answer).await;
+            }
+            answer.is(303, "");
+        }
+    }
+}
+
+#[tokio::test]
+async fn removing_a_license_asks_again_if_another_amount_would_remain() {
+    let desk = desk().await;
+    desk.install(json!({"label": "Third", "quota": "1GB"})).await;
+    let preview = desk.get(&format!("/ui/do/remove-license?name={}", desk.license_id("Third").await)).await;
+    preview.is(200, ">110 GB<");
+
+    desk.let_happen(Meanwhile::QuotaDrops).await;
+    let again = desk.confirm(&preview).await;
+    again.is(200, NEW_PREVIEW);
+    again.is(200, ">100 GB<");
+}
