@@ -51,8 +51,9 @@ async fn a_replay_names_days_and_seats_and_changes_nothing() {
     assert!(edit["changes"].is_array() && edit["replay"].to_string().contains("violation from the end of 2026-11-26"));
     let web = json!({"name": "web", "stack": "enterprise", "quota": 700, "slaves": ["S1"]}).to_string();
     for (request, body, rows, words) in [
-        ("POST dry-run/pools?replay=2d".to_owned(), web, [0, 0], "web would have been over its quota on 0 days"),
-        (format!("DELETE dry-run/{POOL}?replay=2d"), String::new(), [0, 0], "Another 1.7 KB"),
+        // Today's 600 bytes stay in the default pool, which has only 324 left.
+        ("POST dry-run/pools?replay=2d".to_owned(), web, [1, 0], "web would have been over its quota on 0 days"),
+        (format!("DELETE dry-run/{POOL}?replay=2d"), String::new(), [0, 0], "Another 1.1 KB"),
         (format!("DELETE dry-run/licenses/{seats}?replay=2d"), String::new(), [0, 6], "6 of the 6"),
         (format!("POST dry-run/licenses/{seats}/revoke?replay=9d"), String::new(), [0, 12], "12 of the 12"),
         (

@@ -222,7 +222,7 @@ impl Pair {
         };
         let quota = model.share(today, index) / 2;
         let expected = (today.saturating_sub(30)..=today).filter_map(|day| {
-            let fits = |slave, _| model.pool_of(slave) == Some(index);
+            let fits = |slave, counted| Some(index) == if day == today { counted } else { model.pool_of(slave) };
             let used = model.days[day].used(fits).min(model.days[day].amended(fits));
             // Earlier pools of the same name count, too.
             let was_over =

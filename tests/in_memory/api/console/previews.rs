@@ -205,3 +205,11 @@ async fn a_long_replay_shows_every_warning_but_only_some_days() {
     let (shown, all) = preview.text.split_once("All days that").expect("a collapsed table");
     assert_eq!([shown, all].map(|part| part.matches("data-label=\"Would be\"").count()), [3, 4]);
 }
+
+#[tokio::test]
+async fn a_quota_is_compared_with_all_that_the_pool_has_counted_today() {
+    let desk = Desk::new().await;
+    desk.api("POST", "usage", json!({"slave": "web-2", "sequence": 1, "rows": [{"bytes": 1 << 30}]})).await;
+    desk.act("move-slave?name=web-2", &[("name", "auto_generated_pool_enterprise")]).await;
+    desk.submit("edit-pool?name=web", &[("quota", "3.5GB")]).await.divides(&["4 GB of 3.5 GB", "Over quota"], &[]);
+}

@@ -3,6 +3,8 @@
 //! Each past day's usage is assigned to pools twice: with the configuration before the change, and with the one after
 //! it. A pool or stack is affected if its quota differs, or its bytes on any day. For example, if a slave that used 30
 //! GB on Monday moves to a pool that used 80 of 100 GB, both pools are affected, and Monday becomes a day over quota.
+//!
+//! Today's usage stays where it was counted, as it really will.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,10 +77,16 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> V
     let mut days = Vec::new();
     for day in (from.0..=before.calendar.today.0).map(Day) {
         let Some(totals) = totals_on(before, day) else { continue };
+        let actually_over = over_on(before, day, &totals);
+        if day == before.calendar.today {
+            let bytes: Vec<u64> = meters.iter().map(|meter| counted_today(before, meter, &totals)).collect();
+            days.push(ReplayedDay { day, actually_over, old_bytes: bytes.clone(), bytes });
+            continue;
+        }
 
         // Usage can only follow a slave to another pool if all of the day's bytes are known by slave.
         let is_combined = slaves.on(day).is_some_and(|slaves| slaves.contains_key(COMBINED));
-        let slaves = by_slave(before, slaves, day);
+        let slaves = by_slave(slaves, day);
         let is_whole = !is_combined
             && slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
         replayed.days_without_slaves += u32::from(!is_whole);
@@ -93,12 +101,7 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> V
         }
         changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
         replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
-        days.push(ReplayedDay {
-            day,
-            actually_over: over_on(before, day, &totals),
-            bytes: new.bytes,
-            old_bytes: old.bytes,
-        });
+        days.push(ReplayedDay { day, actually_over, bytes: new.bytes, old_bytes: old.bytes });
     }
 
     for index in changed {
@@ -174,11 +177,18 @@ impl Origin<'_> {
     }
 }
 
-fn by_slave<'a>(state: &'a State, closed: &'a SlaveDays, day: Day) -> Vec<(Origin<'a>, u64)> {
-    if day == state.calendar.today {
-        let all = state.slaves.values().map(|slave| (Origin::Slave(&slave.id), slave.used.on(day)));
-        return all.filter(|(_, bytes)| *bytes > 0).collect();
-    }
+/// Returns the bytes that count against a quota today. A pool that the change creates has none.
+fn counted_today(state: &State, meter: &Meter, totals: &DayTotals) -> u64 {
+    let meter = match meter {
+        Meter::Stack(id) => Some(withdrawal::Meter::Stack(id.clone())),
+        Meter::Pool(name) => state.pools.by_name.get(name).map(|pool| withdrawal::Meter::Pool(pool.uid)),
+    };
+    let counted =
+        |meter: withdrawal::Meter| Some(figure::counted(state, state.calendar.today, &meter, meter.usage_in(totals)?));
+    meter.and_then(counted).map_or(0, |used| used.used_bytes)
+}
+
+fn by_slave(closed: &SlaveDays, day: Day) -> Vec<(Origin<'_>, u64)> {
     closed.on(day).into_iter().flatten().map(|(slave, bytes)| (Origin::Slave(slave), *bytes)).collect()
 }
 
