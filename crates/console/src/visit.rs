@@ -40,7 +40,7 @@ pub(super) struct Visit {
     age: Option<Duration>,
     /// The last journal record that a historical page includes.
     record: Option<String>,
-    /// This node's present state. Pages read the API instead, and only use this for dead links and the rules version.
+    /// This node's present state. Pages read the API instead, and only use this for links and remarks.
     state: Arc<State>,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
@@ -77,6 +77,10 @@ impl Visit {
 
     pub(super) fn rules(&self) -> Rules {
         self.state.rules
+    }
+
+    pub(super) fn is_disabled(&self, user: &str) -> bool {
+        !self.is_historical() && self.state.accounts.users.get(user).is_some_and(|user| user.disabled)
     }
 
     /// Applies the `at` parameter, if present, to all further reads.

@@ -21,6 +21,9 @@ pub(super) const END_TOKENS: &str = "end_tokens";
 /// The old password, when users set their own.
 const OLD: &str = "_old_password";
 
+const KEPT_BY_OWNER: &str = "The programs that use them keep running.";
+const KEPT_AFTER_RESET: &str = "They keep working, but the jobs that hold the user's seats are stopped.";
+
 /// Returns true if the form's subject is the user who is signed in.
 pub(super) fn is_own(visit: &Visit) -> bool {
     visit.param("name") == visit.identity.username
@@ -88,6 +91,6 @@ pub(super) async fn token_choices(visit: &Visit) -> Option<Vec<Choice>> {
     let names = edits::abbreviated_list(&names);
     Some(vec![
         Choice::new("true", &format!("Revoke {names}"), "If the old password may be known to others."),
-        Choice::new("false", "Keep them", "The programs that use them keep running."),
+        Choice::new("false", "Keep them", if is_own(visit) { KEPT_BY_OWNER } else { KEPT_AFTER_RESET }),
     ])
 }

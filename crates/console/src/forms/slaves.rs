@@ -94,6 +94,10 @@ pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<
                 lines.push(id(name).to_owned());
             } else if let Some(slave) = index.find(name)? {
                 lines.push(line(&slave.slave, Some(&slave.label)));
+            } else if name.contains('*') {
+                return Err(Problem::bad_input(format!(
+                    "the pattern {name} can never match, because * must be at its end"
+                )));
             } else {
                 unknown.push(id(name).to_owned());
                 lines.push(name.to_owned());

@@ -146,7 +146,11 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
         let is_current = Some(token.id) == visit.identity.token_id;
         vec![
             Cell::text(token.id.to_string()).amount(token.id).note(if is_current { "This session" } else { "" }),
-            visit.named("user", &token.user),
+            visit.named("user", &token.user).note(if visit.is_disabled(&token.user) {
+                "Disabled, so the token does not work"
+            } else {
+                ""
+            }),
             Cell::text(&token.label),
             Cell::text(if token.kind == TokenKind::Session { "sign-in" } else { token.kind.as_str() })
                 .note(if token.restricted { "Restricted" } else { "" }),

@@ -213,3 +213,31 @@ async fn a_quota_is_compared_with_all_that_the_pool_has_counted_today() {
     desk.act("move-slave?name=web-2", &[("name", "auto_generated_pool_enterprise")]).await;
     desk.submit("edit-pool?name=web", &[("quota", "3.5GB")]).await.divides(&["4 GB of 3.5 GB", "Over quota"], &[]);
 }
+
+#[tokio::test]
+async fn disabling_an_account_shows_who_is_locked_out() {
+    let desk = Desk::new().await;
+    for (name, role) in [("ann", "viewer"), ("root", "admin")] {
+        desk.api("POST", "users", json!({"name": name, "password": super::PASSWORD, "roles": [role]})).await;
+    }
+    desk.api("POST", "tokens", json!({"user": "ann"})).await;
+
+    desk.submit("edit-user?name=admin", &[("disabled", "true")]).await.is(200, "This is your own account");
+    desk.submit("edit-user?name=root", &[("disabled", "true")]).await.is(303, "");
+    let preview = desk.submit("edit-user?name=ann", &[("disabled", "true")]).await;
+    preview.is(200, "This change blocks 1 API token of the user.");
+    desk.send(&preview, &[]).await.is(303, "");
+    desk.get("/ui/user?name=ann").await.is(200, "the token does not work");
+}
+
+#[tokio::test]
+async fn a_changed_pattern_names_the_slaves_that_leave() {
+    let desk = Desk::new().await;
+    let kept = desk.submit("edit-pool?name=web", &[("slaves", "web-*")]).await;
+    assert!(!kept.text.contains("This change moves"), "{}", kept.text);
+    desk.send(&kept, &[]).await.is(303, "");
+
+    let preview = desk.submit("edit-pool?name=web", &[("slaves", "db-*")]).await;
+    preview.is(200, "This change moves 1 slave to pool auto_generated_pool_enterprise: web-1.");
+    desk.submit("edit-pool?name=web", &[("slaves", "*-prod")]).await.is(400, "can never match");
+}

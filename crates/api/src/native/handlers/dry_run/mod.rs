@@ -5,6 +5,7 @@
 //! would have fared under the change.
 
 pub(crate) mod replay;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +17,6 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::changes::{self, Change};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::license::timeline::{Baseline, Comparison};
-use quartermaster_types::quantity::counted;
 use serde_json::{Map, Value, json};
 
 use super::{Call, Result};
@@ -44,32 +44,18 @@ pub(in crate::native) async fn respond(call: &mut Call) -> Result {
     }
 
     let head = Arc::clone(&call.head);
-    // These handlers also say for a real change which seats it ends.
-    let has_seats = !["editUser", "setPassword"].contains(&call.route.docs.id);
+    let operation = call.route.docs.id;
+    let name = call.path_params.first().cloned().unwrap_or_default();
+    let user = call.caller().actor.user.clone();
     let compare = async move {
         let preview = head.preview.get().map(AsRef::as_ref);
-        (json!(differences(preview)), preview.and_then(|preview| endings(preview, has_seats)))
+        let warnings = preview.map(|preview| warnings::all(preview, operation, &name, &user));
+        (json!(differences(preview)), warnings.unwrap_or_default())
     };
 
     // The comparison visits all pools, which is too slow for the threads on which quick routes run.
-    let (changes, endings) = call.cx.offload.run(compare).await;
-    Ok(endings.iter().fold(with_fields(response, changes), |response, text| response.with_warning(text)))
-}
-
-/// Returns a warning that counts the API tokens, and optionally the seats and waiting jobs, that a write would end.
-fn endings(Preview { before, after, .. }: &Preview, has_seats: bool) -> Option<String> {
-    let (before, after) = (&before.state, &after.state);
-    let has_ended = |id: &&u64| has_seats && after.seats.holder_of(**id).is_none();
-    let tokens = before.accounts.tokens.by_id().values().filter(|token| token.kind.is_api());
-    let counts = [
-        (before.seats.sessions.keys().filter(has_ended).count(), "seat"),
-        (before.seats.queue_entries.keys().filter(has_ended).count(), "waiting job"),
-        (tokens.filter(|token| after.accounts.tokens.get(token.id).is_none()).count(), "API token"),
-    ];
-
-    let parts: Vec<String> =
-        counts.iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(*count as u64, noun)).collect();
-    (!parts.is_empty()).then(|| format!("this change ends {}", parts.join(" and ")))
+    let (changes, warnings) = call.cx.offload.run(compare).await;
+    Ok(warnings.iter().fold(with_fields(response, changes), |response, text| response.with_warning(text)))
 }
 
 /// Merges fields into a response that is empty or a JSON object. A stream is returned unchanged.
