@@ -13,9 +13,11 @@ use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::day::first_kept;
+use quartermaster_core::projection::slave;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::Zone;
-use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
+use quartermaster_types::api::{Attention, AttentionItem, Date, Identity, Timestamp};
 use quartermaster_types::duration;
 use tokio::time::Instant;
 
@@ -77,6 +79,20 @@ impl Visit {
 
     pub(super) fn rules(&self) -> Rules {
         self.state.rules
+    }
+
+    pub(super) fn knows_slave(&self, id: &str) -> bool {
+        self.state.slaves.contains_key(id)
+    }
+
+    /// Returns a slave's label, or else its id.
+    pub(super) fn label<'a>(&'a self, id: &'a str) -> &'a str {
+        slave::label(&self.state, id)
+    }
+
+    /// Returns true if the usage of a day is still kept by slave.
+    pub(super) fn keeps_slaves_on(&self, day: Date) -> bool {
+        day >= Date::from(first_kept(&self.state))
     }
 
     pub(super) fn is_disabled(&self, user: &str) -> bool {
@@ -187,7 +203,7 @@ impl Visit {
         let has_page = match page {
             _ if name.is_empty() => false,
             _ if self.is_historical() => true,
-            "slave" => self.may(Right::View) && self.state.slaves.contains_key(name),
+            "slave" => self.may(Right::View) && self.knows_slave(name),
             "pool" => self.state.pools.by_name.contains_key(name),
             _ => true,
         };

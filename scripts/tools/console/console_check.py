@@ -19,6 +19,7 @@ from testkit.tool import temp_dir
 from console.browser import PAGE_SECONDS, PAPER, PHONE, TRANSIENT, WIDE, Browser
 from console.estate import GB, USER_PASSWORD, Estate
 from console.first_day import check_first_day
+from console.month import check_month
 
 SCREENS = ["", "licenses", "pools", "usage", "seats", "sources", "journal", "cluster", "people", "settings"]
 SCREENS += ["statement?period=this-month&cost=1200", "renewals?period=this-month&within=400"]
@@ -602,6 +603,6 @@ def check(screenshots: Path | None) -> None:
             say(f"the operator {step.__doc__}")
             step(day)
 
-    day.faults += check_first_day(day.axe, screenshots)
+    day.faults += check_first_day(day.axe, screenshots) + check_month(day.axe, screenshots)
     expect(not day.faults, "\n".join(["no page has a fault", *day.faults]))
-    print(f"console: {len(STEPS) + 1} passed, 0 failed")
+    print(f"console: {len(STEPS) + 2} passed, 0 failed")

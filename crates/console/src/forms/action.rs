@@ -30,6 +30,8 @@ pub(super) struct Action {
     /// The API operation id, which determines the method, path and right. A path parameter is taken from the field of the
     /// same name, or else from the subject.
     pub(super) operation: &'static str,
+    /// A permission that the request needs besides that of its operation.
+    pub(super) also_needs: Option<Right>,
     pub(super) subject: Subject,
     pub(super) fields: &'static [Field],
     pub(super) flow: Flow,
@@ -62,6 +64,8 @@ pub(super) enum NextStep {
     Screen,
     /// The browser goes to the subject's own page, which has this name.
     Page(&'static str),
+    /// The browser returns to the statement that has led to the form.
+    Statement,
     /// The token in the response is shown once.
     Token,
     /// The response is downloaded as a file with this extension.
@@ -78,6 +82,7 @@ pub(super) const fn action(id: ActionId, title: &'static str, button: &'static s
         button,
         submit_label: title,
         operation,
+        also_needs: None,
         subject: Subject::None,
         fields: &[],
         flow: Flow::Plain,
@@ -126,7 +131,7 @@ impl Action {
 
     pub(super) fn missing_right(&self, visit: &Visit) -> Option<Right> {
         let Needs::Right(right) = self.route().needs else { return None };
-        (!visit.may(right)).then_some(right)
+        [right].into_iter().chain(self.also_needs).find(|right| !visit.may(*right))
     }
 
     /// Builds the request. An edit includes only the changed fields, so that it does not undo another user's changes.

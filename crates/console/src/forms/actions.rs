@@ -12,13 +12,12 @@ use quartermaster_presentation::settings;
 use quartermaster_presentation::settings::Unit;
 use serde_json::json;
 
-use super::ActionId;
 use super::action::{Action, Confirm, NextStep, action, edit};
 use super::field::{Field, Kind, field};
 use super::flow::Flow;
 use super::issuing::{Purpose, upload};
-use super::password;
 use super::subject::Subject;
+use super::{ActionId, closing, password};
 use crate::api::plain;
 
 /// Returns the action with this id.
@@ -36,6 +35,7 @@ fn all() -> impl Iterator<Item = (&'static str, &'static Action)> {
     let screens = [
         ("licenses", LICENSES),
         ("pools", POOLS),
+        ("statement", closing::ACTIONS),
         ("do/true-up", TRUE_UP),
         ("seats", SEATS),
         ("sources", SOURCES),

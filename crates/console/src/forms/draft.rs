@@ -25,7 +25,7 @@ use super::consequences::{Consequences, SEEN};
 use super::field::{Field, Kind};
 use super::issuing::{LicenseForm, Submission};
 use super::subject::{Subject, SubjectState};
-use super::{Values, edits, password, preview, requested_action, slaves};
+use super::{Values, edits, entries, password, preview, requested_action, slaves};
 use crate::api::{self, Call, Precondition, Problem, Result, header};
 use crate::export::attachment;
 use crate::url::Url;
@@ -158,7 +158,7 @@ impl<'a> Draft<'a> {
     /// Sends a request as a dry run.
     async fn rehearse(&self, call: Call) -> Result<Response> {
         let url = preview::dry_run_url(self.visit, self.action, call.url.clone());
-        self.visit.api.write(&Call { url, ..call }).await
+        self.action.flow.write(self.visit, &self.values, &Call { url, ..call }).await
     }
 
     /// Returns the warnings about a new password, which do not depend on it.
@@ -177,26 +177,31 @@ impl<'a> Draft<'a> {
         Some(Preview { sections: vec![preview::consequences(&warnings)?], needs_input: true })
     }
 
-    /// Returns the consequences of a request, given the response to its dry run.
-    async fn consequences(&self, response: &Response) -> Consequences {
-        Consequences::of_dry_run(&api::warnings(response), response)
-            .with(preview::access_effects(self.action, response))
+    /// Returns the consequences of a request, given the response to its dry run, and any sections that its flow supplies.
+    async fn consequences(&self, response: &Response) -> Result<(Consequences, Option<Vec<Section>>)> {
+        let Draft { visit, action, values, .. } = self;
+        let general = Consequences::of_dry_run(&api::warnings(response), response)
+            .with(preview::access_effects(action, response));
+        Ok(match action.flow.effects(visit, action.id, values, response).await? {
+            Some(effects) => (general.with(effects.consequences), Some(effects.sections)),
+            None => (general, None),
+        })
     }
 
     /// Returns true if a request would now do something that its preview has not shown.
-    async fn has_new_consequences(&self, call: &Call) -> bool {
+    async fn has_new_consequences(&self, call: &Call) -> Result<bool> {
         let consequences = if self.field(Kind::Password).is_some() {
             Consequences::of_warnings(&self.password_warnings().await)
         } else if self.needs_preview() || self.action.confirm == Confirm::Name {
             // An error is left for the real request, whose refusal the journal records.
-            let Ok(response) = self.rehearse(call.clone()).await else { return false };
-            self.consequences(&response).await
+            let Ok(response) = self.rehearse(call.clone()).await else { return Ok(false) };
+            self.consequences(&response).await?.0
         } else {
-            return false;
+            return Ok(false);
         };
 
         // After a double click, the first request may be the cause of the difference.
-        !consequences.have_been_shown(&self.values) && !was_processed(self.visit, self.values.get(KEY)).await
+        Ok(!consequences.have_been_shown(&self.values) && !was_processed(self.visit, self.values.get(KEY)).await)
     }
 
     /// Expands each label in a list of slaves to `label / GUID`, and prepares a warning about unknown names.
@@ -244,13 +249,16 @@ impl<'a> Draft<'a> {
         if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
             return Err(Problem::bad_input("the name does not match, so nothing was changed"));
         }
-        if Box::pin(self.has_new_consequences(&call)).await {
+        if Box::pin(self.has_new_consequences(&call)).await? {
             return Ok(None);
         }
         self.action.flow.authorize(self.visit, &self.values).await?;
 
-        let api = &self.visit.api;
-        let result = if self.action.writes() { api.write(&call).await } else { api.read(call.url).await };
+        let result = if self.action.writes() {
+            self.action.flow.write(self.visit, &self.values, &call).await
+        } else {
+            self.visit.api.read(call.url).await
+        };
         let response = match result {
             // A form without fields has nothing to merge, so it only needs a new preview.
             Err(problem) if problem.is_conflict() && !self.values.get(SHOWN).is_empty() => return Ok(None),
@@ -273,7 +281,7 @@ impl<'a> Draft<'a> {
 
     async fn success_response(&self, response: Response) -> Result<Response> {
         Ok(match self.action.then {
-            NextStep::Screen | NextStep::Page(_) => {
+            NextStep::Screen | NextStep::Page(_) | NextStep::Statement => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default().to_owned();
                 let warnings = match &self.license {
                     Some(license) => license.finish(&self.values, &response).await,
@@ -308,6 +316,7 @@ impl<'a> Draft<'a> {
     fn return_url(&self) -> Url {
         match self.action.then {
             NextStep::Page(page) => Url::page(page).with("name", self.visit.param("name")),
+            NextStep::Statement => entries::return_url(self.visit),
             _ => Url::page(self.screen),
         }
     }
@@ -481,9 +490,13 @@ impl<'a> Draft<'a> {
 
         let call = self.call()?;
         let response = self.rehearse(call.clone()).await?;
+        let (consequences, own_sections) = self.consequences(&response).await?;
 
         let preview = if let Some(license) = &mut self.license {
             Preview { sections: license.preview_file(&mut self.values, &response).await?, needs_input: false }
+        } else if let Some(sections) = own_sections {
+            let warnings = preview::consequences(&api::warnings(&response));
+            Preview { sections: warnings.into_iter().chain(sections).collect(), needs_input: false }
         } else {
             self.action.flow.check(&self.values, &response)?;
             let edits = self.own_changes(&call);
@@ -492,7 +505,7 @@ impl<'a> Draft<'a> {
             Preview { sections, needs_input }
         };
         self.action.flow.remember(&mut self.values, &response);
-        self.consequences(&response).await.remember(&mut self.values);
+        consequences.remember(&mut self.values);
         self.values.set(PREVIEWED, fingerprint(&call.body));
         Ok(preview)
     }
@@ -535,7 +548,7 @@ impl<'a> Draft<'a> {
 
         if action.takes_reason() {
             let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
-            inputs.push(Input { hint: "Optional. The reason is stored in the journal.", ..reason });
+            inputs.push(action.flow.describe_reason(reason));
         }
         if action.confirm == Confirm::Name {
             let name =

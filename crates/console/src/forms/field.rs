@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use super::issuing::upload;
 use super::values::UPLOADS;
-use super::{Values, grants, password, slaves};
+use super::{Values, entries, grants, password, slaves};
 use crate::api::{Problem, Result, plain};
 use crate::url::Url;
 use crate::view::{Choice, Control, Input, glossary};
@@ -52,6 +52,8 @@ pub(super) enum Kind {
     Slaves,
     /// Any of the slaves that are in the pool that the form is about.
     PoolSlaves,
+    /// Any of the slaves that are silent in the period that the form is about.
+    SilentSlaves,
     /// One of the pools.
     Pool,
     /// A list with a name on each line, or [`EVERYBODY`] for null, or [`NOBODY`] for an empty one.
@@ -138,7 +140,7 @@ impl Field {
             Kind::Document if is_private_key(text) => {
                 Err("this is a private key. Keep it secret, and upload the file that ends in .pub".to_owned())
             }
-            Kind::PoolSlaves if text.is_empty() => Err("choose at least one".to_owned()),
+            Kind::PoolSlaves | Kind::SilentSlaves if text.is_empty() => Err("choose at least one".to_owned()),
             _ if text.is_empty() && self.is_required() => Err("this field is required".to_owned()),
             _ if self.is_size()
                 && let Err(error @ quantity::QuantityError::MissingUnit(_)) = quantity::typed_bytes(text) =>
@@ -170,7 +172,9 @@ impl Field {
             }
             Kind::Names | Kind::Allowed => Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect()),
             Kind::Slaves | Kind::PoolSlaves => Ok(text.lines().map(slaves::id).filter(|id| !id.is_empty()).collect()),
-            Kind::Roles | Kind::Rights => Ok(typed.lines().filter(|name| !name.is_empty()).collect()),
+            Kind::Roles | Kind::Rights | Kind::SilentSlaves => {
+                Ok(typed.lines().filter(|name| !name.is_empty()).collect())
+            }
             Kind::Number | Kind::NumberOrNull => quantity::count::<u32>(text)
                 .map(Value::from)
                 .map_err(|_invalid| format!("“{}” is not a whole number without a sign", truncate(text))),
@@ -233,6 +237,7 @@ impl Field {
                 Control::Lines
             }
             Kind::PoolSlaves => slaves::picker(visit).await,
+            Kind::SilentSlaves => entries::picker(visit).await,
             Kind::Pool => target_pool_control(visit).await,
             Kind::User => name_control(names(visit, "users").await, "Yourself", values.get(self.name)),
             Kind::UserGroup => name_control(names(visit, "user-groups").await, "No group", values.get(self.name)),

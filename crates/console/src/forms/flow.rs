@@ -5,8 +5,9 @@ use quartermaster_types::api::{Page, UserGroup};
 use serde_json::Value;
 
 use super::actions::MEMBERS;
+use super::entries::Effects;
 use super::issuing::Purpose;
-use super::{Values, acceptance, edits, password, preview, token};
+use super::{ActionId, Values, acceptance, edits, entries, password, preview, token};
 use crate::api::{Call, Problem, Result, body};
 use crate::view::{Block, Input, Notice};
 use crate::visit::Visit;
@@ -30,6 +31,10 @@ pub(super) enum Flow {
     Acceptance,
     /// Edits the members of a user group, some of whom a provider may admit.
     Members,
+    /// Corrects some days or settles their entries, with a reason that the statement shows.
+    Entry,
+    /// Forgets several slaves, with a request for each.
+    Retirement,
 }
 
 impl Flow {
@@ -63,6 +68,14 @@ impl Flow {
         }
     }
 
+    /// Says on the input for the reason who will read it.
+    pub(super) fn describe_reason(self, input: Input) -> Input {
+        if self == Flow::Entry {
+            return Input { hint: "The statement shows this reason.", is_required: true, ..input };
+        }
+        Input { hint: "Optional. The reason is stored in the journal.", ..input }
+    }
+
     /// Generates a password if the form needs one and has none. Returns it, so that it can be shown once.
     pub(super) fn generate_password(self, visit: &Visit, values: &mut Values) -> Option<String> {
         match self {
@@ -80,6 +93,30 @@ impl Flow {
             Flow::License(_) => Call { url: call.url.with("shows_replaced", true), ..call },
             _ => call,
         }
+    }
+
+    /// Sends a form's request, or its dry run. Returns the last response.
+    pub(super) async fn write(self, visit: &Visit, values: &Values, call: &Call) -> Result<Response> {
+        match self {
+            Flow::Entry if call.reason.is_empty() => Err(Problem::bad_input("Reason: this field is required")),
+            Flow::Retirement => entries::forget(visit, values, call).await,
+            _ => visit.api.write(call).await,
+        }
+    }
+
+    /// Returns what a request does to a statement. That takes the place of the usual preview.
+    pub(super) async fn effects(
+        self,
+        visit: &Visit,
+        id: ActionId,
+        values: &Values,
+        dry_run: &Response,
+    ) -> Result<Option<Effects>> {
+        Ok(match self {
+            Flow::Entry => Some(Box::pin(entries::effects(visit, id, values, dry_run)).await?),
+            Flow::Retirement => Some(entries::retirement(visit, values)),
+            _ => None,
+        })
     }
 
     /// Refuses an input that would not have its evident effect.

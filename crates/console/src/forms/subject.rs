@@ -13,7 +13,7 @@ use quartermaster_types::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::slaves;
+use super::{entries, slaves};
 use crate::api::{Problem, Result, body, header};
 use crate::screens::licenses::installed;
 use crate::url::Url;
@@ -46,6 +46,10 @@ pub(super) enum Subject {
     Settings,
     /// A setting that selects a behavior where a vendor's product differs from its documentation.
     Policy,
+    /// The days of a slave or a pool that the link to the form names.
+    Entry,
+    /// Like `Entry`, for a day with refused usage.
+    Refusal,
     /// This year, up to today.
     Year,
 }
@@ -101,6 +105,8 @@ impl Subject {
                 Ok(SubjectState { etag, ..SubjectState::new(visit, values) })
             }
             Subject::Policy => policy(visit).await,
+            Subject::Entry => Ok(entries::subject(visit)),
+            Subject::Refusal => entries::refusal(visit).await,
             Subject::Year => {
                 let today = visit.clock.days_ago(0);
                 Ok(SubjectState::new(visit, json!({"from": format!("{}-01-01", today.0.year()), "to": today})))

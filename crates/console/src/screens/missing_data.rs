@@ -1,55 +1,104 @@
-//! The sections about a statement's entries, and the commands that settle them.
+//! The sections about a statement's entries. An entry that holds `final` has the buttons that settle it.
 
 use quartermaster_types::api::{
-    AcceptedLoss, ClosingTask, MissingData, OpenEstimate, PossibleOverlap, Statement, range_text,
+    AcceptedLoss, ClosingTask, Date, MissingData, MissingReason, OpenEstimate, PossibleOverlap, Statement,
+    UsageAdjustment, range_text,
 };
 
 use super::period_form::MAX_ROWS;
+use crate::forms::{ActionId, Target, can_forget};
 use crate::view::{Block, Cell, Section, Table};
+use crate::visit::Visit;
 
-pub(super) fn section(entries: &[MissingData]) -> Option<Section> {
+/// Lists the missing data of a period.
+pub(super) fn section(visit: &Visit, entries: &[MissingData], period: (Date, Date)) -> Option<Section> {
     if entries.is_empty() {
         return None;
     }
 
+    let forget = |slave| Target::new(slave, None, period).buttons(visit, &[ActionId::ForgetSlaves]);
     let rows = entries.iter().take(MAX_ROWS).map(|entry| {
+        let target = Target::new(&entry.slave, entry.pool.as_deref(), (entry.from, entry.to));
+        let mut buttons = Vec::new();
+        if entry.holds_final {
+            buttons.extend(can_forget(visit, entry).then(|| forget(&entry.slave)).into_iter().flatten());
+            buttons
+                .extend(target.buttons(visit, &[repair(visit, entry.from, ActionId::CorrectDay), acceptance(visit)]));
+        }
+
         let days = Cell::text(entry.days()).note(if entry.holds_final { "Not final until settled" } else { "" });
-        vec![slave(&entry.slave, entry.label.as_deref()), pool(entry.pool.as_deref()), days, Cell::text(entry.cause())]
+        let late =
+            if entry.reason == MissingReason::Missed { "Its script can still report them with --late." } else { "" };
+        let slave = slave(visit, &entry.slave, entry.label.as_deref());
+        vec![slave, pool(entry.pool.as_deref()), days, Cell::text(entry.cause()).note(late), Cell::links(buttons)]
     });
-    let table = Table::new(&["Slave", "Pool", "Days", "Cause"], rows);
-    Some(Section::new("Missing data").block(Block::Table(table)).blocks(truncation(entries.len())))
+    let table = Table::new(&["Slave", "Pool", "Days", "Cause", "Actions"], rows);
+
+    let mut links = if entries.iter().any(|entry| can_forget(visit, entry)) { forget("") } else { Vec::new() };
+    links.iter_mut().for_each(|link| "Forget retired slaves".clone_into(&mut link.label));
+    Some(Section::new("Missing data").links(links).block(Block::Table(table)).blocks(truncation(entries.len())))
 }
 
-pub(super) fn overlaps(overlaps: &[PossibleOverlap]) -> Option<Section> {
-    if overlaps.is_empty() {
-        return None;
-    }
-
-    let rows = overlaps.iter().take(MAX_ROWS).map(|overlap| {
-        let day = Cell::text(overlap.day.to_string());
-        let slave = slave(&overlap.slave, overlap.label.as_deref());
-        vec![day, slave, pool(overlap.pool.as_deref()), Cell::bytes(overlap.bytes)]
+pub(super) fn overlaps(visit: &Visit, overlaps: &[PossibleOverlap]) -> Option<Section> {
+    let rows = overlaps.iter().take(MAX_ROWS).map(|one| {
+        let target = Target::new(&one.slave, one.pool.as_deref(), (one.day, one.day));
+        let buttons = target.buttons(visit, &[repair(visit, one.day, ActionId::CorrectDay), acceptance(visit)]);
+        let (day, slave) = (Cell::text(one.day.to_string()), slave(visit, &one.slave, one.label.as_deref()));
+        vec![day, slave, pool(one.pool.as_deref()), Cell::bytes(one.bytes), Cell::links(buttons)]
     });
-    let table = Table::new(&["Day", "Slave", "Pool", "Volume"], rows);
-    Some(Section::new("Possibly counted twice").block(Block::Table(table)).blocks(truncation(overlaps.len())))
+    let table = Block::Table(Table::new(&["Day", "Slave", "Pool", "Volume", "Actions"], rows));
+    (!overlaps.is_empty())
+        .then(|| Section::new("Possibly counted twice").block(table).blocks(truncation(overlaps.len())))
 }
 
-pub(super) fn estimates(estimates: &[OpenEstimate]) -> Option<Section> {
+pub(super) fn estimates(visit: &Visit, estimates: &[OpenEstimate]) -> Option<Section> {
     let rows = estimates.iter().take(MAX_ROWS).map(|one| {
-        let days = Cell::text(range_text(one.from, one.to));
-        vec![slave(&one.slave, one.label.as_deref()), pool(one.pool.as_deref()), days, Cell::bytes(one.bytes)]
+        let target = Target::new(&one.slave, one.pool.as_deref(), (one.from, one.to));
+        let buttons = target.buttons(visit, &[ActionId::DropEstimate, acceptance(visit)]);
+        let (slave, days) = (slave(visit, &one.slave, one.label.as_deref()), Cell::text(range_text(one.from, one.to)));
+        vec![slave, pool(one.pool.as_deref()), days, Cell::bytes(one.bytes), Cell::links(buttons)]
     });
-    let table = Block::Table(Table::new(&["Slave", "Pool", "Days", "Volume"], rows));
+    let table = Block::Table(Table::new(&["Slave", "Pool", "Days", "Volume", "Actions"], rows));
     (!estimates.is_empty()).then(|| Section::new("Still estimated").block(table).blocks(truncation(estimates.len())))
 }
 
-pub(super) fn accepted(losses: &[AcceptedLoss]) -> Option<Section> {
+pub(super) fn accepted(visit: &Visit, losses: &[AcceptedLoss]) -> Option<Section> {
     let rows = losses.iter().take(MAX_ROWS).map(|one| {
+        let buttons = Target::new(&one.slave, None, (one.from, one.to)).buttons(visit, &[ActionId::ReopenLoss]);
         let (days, reason) = (Cell::text(range_text(one.from, one.to)), Cell::text(&one.reason).note(&one.cause));
-        vec![slave(&one.slave, one.label.as_deref()), pool(one.pool.as_deref()), days, reason]
+        vec![
+            slave(visit, &one.slave, one.label.as_deref()),
+            pool(one.pool.as_deref()),
+            days,
+            reason,
+            Cell::links(buttons),
+        ]
     });
-    let table = Block::Table(Table::new(&["Slave", "Pool", "Days", "Reason"], rows));
+    let table = Block::Table(Table::new(&["Slave", "Pool", "Days", "Reason", "Actions"], rows));
     (!losses.is_empty()).then(|| Section::new("Accepted").block(table).blocks(truncation(losses.len())))
+}
+
+/// Returns the buttons that undo an adjustment or a correction, or settle refused usage.
+pub(super) fn adjustment_buttons(visit: &Visit, one: &UsageAdjustment) -> Cell {
+    let actions = match (one.late, one.settle_with.is_some(), &one.slave) {
+        (false, _, Some(_)) => vec![ActionId::UndoCorrection],
+        (false, _, None) => vec![ActionId::UndoAdjustment],
+        (true, true, Some(_)) => vec![repair(visit, one.day, ActionId::AddRefusedUsage), acceptance(visit)],
+        (true, true, None) => vec![ActionId::AcceptPoolLosses],
+        // Late usage that was counted consists of reports.
+        (true, false, _) => Vec::new(),
+    };
+    let target = Target::new(one.slave.as_deref().unwrap_or_default(), one.pool.as_deref(), (one.day, one.day));
+    Cell::links(Target { index: one.index.as_deref(), ..target }.buttons(visit, &actions))
+}
+
+/// Returns the action that changes a slave's day, for as long as the cluster keeps it.
+fn repair(visit: &Visit, day: Date, of_slave: ActionId) -> ActionId {
+    if visit.keeps_slaves_on(day) { of_slave } else { ActionId::AdjustPool }
+}
+
+fn acceptance(visit: &Visit) -> ActionId {
+    if visit.rules().accepts_losses_of_slaves() { ActionId::AcceptLoss } else { ActionId::AcceptPoolLosses }
 }
 
 pub(super) fn tasks(tasks: &[ClosingTask]) -> Option<Section> {
@@ -58,12 +107,13 @@ pub(super) fn tasks(tasks: &[ClosingTask]) -> Option<Section> {
         let rows = task.steps.iter().map(|step| vec![Cell::text(&step.text), command(step.command.as_deref())]);
         [Block::text(task.problem.clone()), Block::Table(Table::new(&["Step", "Command"], rows))]
     });
-    (!tasks.is_empty()).then(|| Section::new("To make this statement final").blocks(blocks))
+    (!tasks.is_empty())
+        .then(|| Section::new("To make this statement final on the command line").blocks(blocks).collapsed())
 }
 
 /// Shows the id below a label, because commands use the id.
-fn slave(id: &str, label: Option<&str>) -> Cell {
-    label.map_or_else(|| Cell::text(id), |label| Cell::text(label).note(id))
+fn slave(visit: &Visit, id: &str, label: Option<&str>) -> Cell {
+    visit.slave(id, label).note(if label.is_some() { id } else { "" })
 }
 
 fn pool(name: Option<&str>) -> Cell {

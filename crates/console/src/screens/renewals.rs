@@ -64,7 +64,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(first.blocks(notes(&renewals)))
         .section(second)
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)))
-        .section(super::missing_data::section(&renewals.missing_data));
+        .section(super::missing_data::section(visit, &renewals.missing_data, (renewals.from, renewals.to)));
 
     // The charts cover the part of the period for which daily figures are retained.
     let today = visit.clock.days_ago(0);

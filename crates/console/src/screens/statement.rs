@@ -81,13 +81,13 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .links([period_form::csv_link(visit, "export/statement.csv")])
         .section(Section::new("").block(totals(&statement)).blocks(reasons.into_iter().chain(notes).map(Block::Notice)))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
-        .section(missing_data::section(&statement.missing_data))
-        .section(missing_data::overlaps(&statement.possible_overlaps))
-        .section(missing_data::estimates(&statement.open_estimates))
+        .section(missing_data::section(visit, &statement.missing_data, (from, to)))
+        .section(missing_data::overlaps(visit, &statement.possible_overlaps))
+        .section(missing_data::estimates(visit, &statement.open_estimates))
+        .section(adjustments(visit, "Not included", &statement.excluded_adjustments))
         .section(missing_data::tasks(&statement.tasks))
-        .section(missing_data::accepted(&statement.accepted_losses))
-        .section(adjustments(visit, "Adjustments", &statement.adjustments))
-        .section(adjustments(visit, "Not included", &statement.excluded_adjustments));
+        .section(missing_data::accepted(visit, &statement.accepted_losses))
+        .section(adjustments(visit, "Adjustments", &statement.adjustments));
 
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
@@ -220,7 +220,11 @@ pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment
         let pool = Cell::text(adjustment.pool.as_deref().unwrap_or(Statement::NO_POOL));
         let index = adjustment.index.as_ref().filter(|index| !index.is_empty());
         let pool = pool.note(index.map(|index| format!("Index {index}")).unwrap_or_default());
-        let kind = if adjustment.moved { "Moved" } else { "Corrected" };
+        let kind = match (adjustment.late, adjustment.moved) {
+            (true, _) => "Refused",
+            (_, true) => "Moved",
+            _ => "Corrected",
+        };
         let slave = adjustment.slave.as_ref().map(|id| visit.slave(id, adjustment.label.as_deref()).note(kind));
         vec![
             Cell::text(adjustment.day.to_string()),
@@ -228,6 +232,7 @@ pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment
             slave.unwrap_or_else(|| Cell::text("")),
             Cell::figure(adjustment.change()),
             Cell::text(&adjustment.reason),
+            missing_data::adjustment_buttons(visit, adjustment),
         ]
     });
     let count = entries.len();
@@ -235,7 +240,7 @@ pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment
         format!("Only {MAX_ROWS} of {count} adjustments are shown. The statement's CSV file has all of them.")
     });
     let section = Section::new(title)
-        .block(Block::Table(Table::new(&["Day", "Pool", "Slave", "Adjustment", "Reason"], rows)))
+        .block(Block::Table(Table::new(&["Day", "Pool", "Slave", "Adjustment", "Reason", "Actions"], rows)))
         .blocks(more.map(Block::text));
     Some(section)
 }

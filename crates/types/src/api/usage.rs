@@ -247,7 +247,7 @@ pub struct UsageAdjustment {
     /// True for usage that arrived after the day had become final, and false for an operator's adjustment.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub late: bool,
-    /// The slave whose usage was corrected; absent for an adjustment of a whole pool.
+    /// The slave whose usage was corrected or refused; absent for an adjustment of a whole pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slave: Option<String>,
     /// True if the slave's usage was moved from this pool or to it, which changes no index.

@@ -1,6 +1,7 @@
 //! Tests the console without a browser: every page and action, rights, forged forms and unusual names. Tests that need a
 //! browser or several nodes are in `scripts/tools/console/console_check.py`.
 
+mod closing;
 mod confirmations;
 mod forms;
 mod journal;

@@ -81,6 +81,8 @@ pub(in crate::native) fn refused_usage<'a>(
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         UsageAdjustment {
             late: true,
+            slave: (bytes > 0).then(|| slave.to_string()),
+            label: own_label(state, slave),
             settle_with: Some(settle_command(state, slave, pool, Days::only(day))),
             ..change(&Target { day, pool, index: None }, name_of(state, pool), bytes, &reason)
         }
