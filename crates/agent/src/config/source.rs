@@ -32,7 +32,7 @@ with_connection_keys! {
         /// `rlmstat`, or of your own program for the kind `command`. Required.
         pub program: Option<PathBuf>,
         /// For `flexnet` and `rlm`: the value for `-c`, which is `PORT@HOST`, three of those separated by commas for a
-        /// redundant FlexNet server, or the path of a license file. Required.
+        /// redundant FlexNet server, or the path of a license file. Separate independent servers with colons. Required.
         pub server: Option<String>,
         /// For `command`: the program's arguments.
         pub args: Option<Vec<String>>,

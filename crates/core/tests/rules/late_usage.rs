@@ -137,6 +137,7 @@ fn removed_slaves_cast_no_doubt_on_others() {
         let pods = || (0..2_000).map(|number| format!("pod-{number}"));
         let reports = pods().map(|pod| report(&pod, 1, 1)).collect::<Vec<_>>().into();
         world.run(world.admin(), Command::ReportUsage { reports });
+        pass_days(&mut world, 1);
         for pod in pods() {
             world.run(world.admin(), Command::ForgetSlave { slave: pod.into() });
         }
