@@ -16,6 +16,9 @@ class Break(NamedTuple):
 
 BREAKS = [
     Break(r".*tracks_(agents|unmatched_watches)", "`tracks_agents` and `tracks_unmatched_watches`"),
+    Break(r".*pool_over_quota\((corrected-withdrawn\): '<absent>'|\)\[0\]\.summarizes)", "for an overage until its day is final"),
+    Break(r".*license-use.*\.licenses: ", "`license-use` lists only the one in force"),
+    Break(r".*seat bind\.Options\.--spare\.default", "add `--spare 0`"),
 ]
 
 

@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 from collections.abc import Iterable
+from datetime import timedelta
 from itertools import islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -249,6 +250,11 @@ def check_seventh_day(verdict: Verdict, fixture: RunningFixture) -> None:
         found = (cluster["rules"], member["running_ms"] // 86_400_000, member.get("holds_upgrade", False))
         verdict.expect(f"rules, days and hold after {days} days", (before, days, bool(flags)), found)
 
+    # The fixture has removed a member, which holds the upgrade for a week of its own.
+    restart_after(7)
+    verdict.expect("rules soon after a removal", before, client.call(200, "GET", "/api/v1/cluster")["rules"])
+    node.stop()
+    fixture.clock.set(fixture.clock.now() + timedelta(days=7))
     restart_after(7)
     check_newest_rules(verdict, "after seven days", client)
 

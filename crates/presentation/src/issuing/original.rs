@@ -181,7 +181,8 @@ pub fn can_renew(new: &License, old: &License) -> bool {
         (Term::Level { level, .. }, Term::Level { level: other, .. }) => {
             level == other || new.format == old.format || old.key.is_none()
         }
-        (Term::Volume { .. } | Term::Seats { .. } | Term::Accounts { .. } | Term::Features { .. }, other) => {
+        (Term::Seats { seats, .. }, Term::Seats { seats: other, .. }) => seats == other,
+        (Term::Volume { .. } | Term::Accounts { .. } | Term::Features { .. }, other) => {
             std::mem::discriminant(terms.0) == std::mem::discriminant(other)
         }
         _ => false,

@@ -42,8 +42,8 @@ impl Verdict {
     /// Returns the reason, followed by the number of observed days unless the result does not depend on it.
     #[must_use]
     pub fn explanation(&self) -> String {
-        // Even a day that was only partly observed proves a shortage.
-        if self.result == Sufficiency::Short {
+        // Even a day that was only partly observed proves a shortage. Without any day, the reason already says so.
+        if self.result == Sufficiency::Short || self.observed_days == 0 {
             return self.reason.clone();
         }
         format!("{} ({} fully observed)", self.reason, quantity::counted(self.observed_days.into(), "day"))
