@@ -239,7 +239,7 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> (Section, Option<Secti
 
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
     match chart.await {
-        Ok((chart, history)) => (section.block(chart), corrections(visit, history)),
+        Ok((chart, history)) => (section.block(chart).blocks(remarks(&history, false)), corrections(visit, history)),
         Err(problem) => (section.block(problem), None),
     }
 }

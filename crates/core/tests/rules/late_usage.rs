@@ -269,7 +269,7 @@ fn an_account_that_has_filled_its_storage_loses_details_but_no_bytes() {
     pass_days(&mut world, 450);
     assert_eq!(submit(&mut world, vec![old(6_000, 1)]), [ReportStatus::Refused(ReportRefusal::TooOld)]);
     assert_eq!(totals(&world), (0, 0));
-    assert!(!late_usage::has_refusal(&world.ledger.state, FIRST));
+    assert_eq!(late_usage::refused(&world.ledger.state, FIRST, FIRST).count(), 0);
 }
 
 #[test]

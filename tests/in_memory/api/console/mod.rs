@@ -3,6 +3,7 @@
 
 mod closing;
 mod confirmations;
+mod details;
 mod forms;
 mod journal;
 mod manual;

@@ -284,12 +284,6 @@ pub fn all_refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &R
     later.map(|(_, refused)| refused).take_while(move |refused| refused.day <= to)
 }
 
-/// Returns true if a day may lack usage because a report was refused.
-#[must_use]
-pub fn has_refusal(state: &State, day: Day) -> bool {
-    refused(state, day, day).next().is_some()
-}
-
 pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) {
     let now = state.now;
     match &event.report.status {

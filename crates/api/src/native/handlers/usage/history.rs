@@ -13,6 +13,7 @@ use std::cmp::Reverse;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::adjustment::{self, Target};
+use quartermaster_core::domain::accounting::late_usage::RefusedUsage;
 use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::accounting::{correction, late_usage};
 use quartermaster_core::domain::name::Name;
@@ -59,13 +60,20 @@ pub(in crate::native) fn days(call: &Call) -> Result {
         By::Pool | By::Dimension(_) => name.into(),
     });
 
+    let slave = name.as_deref().filter(|_| breakdown.by == By::Slave);
+    let pool = name.as_deref().filter(|_| breakdown.by == By::Pool).or_else(|| pool_param(call));
+
+    // An entry without bytes stands for further refusals, which may be anybody's.
+    let concerns = |refused: &RefusedUsage| {
+        let is_in_pool = pool.is_none() || views::name_of(breakdown.state, refused.pool).as_deref() == pool;
+        refused.bytes == 0 || (is_in_pool && slave.is_none_or(|slave| refused.slave == slave))
+    };
     let kept_from = breakdown.kept_from();
-    let state_of = |day| if day < kept_from { DayState::Unknown } else { day_state::of_volume(breakdown.state, day) };
+    let state_of =
+        |day| if day < kept_from { DayState::Unknown } else { day_state::of_part(breakdown.state, day, concerns) };
     let days = (from.0..=to.0)
         .map(Day)
         .filter_map(|day| usage_day(call, breakdown, day, state_of(day), name.as_deref(), limit));
-    let slave = name.as_deref().filter(|_| breakdown.by == By::Slave);
-    let pool = name.as_deref().filter(|_| breakdown.by == By::Pool).or_else(|| pool_param(call));
     let (corrections, adjustments) = changes_of(breakdown, Days { from, to }, slave, pool);
     Ok(Response::ok(&schema::UsageHistory {
         from: from.into(),

@@ -1,0 +1,30 @@
+//! What pages and forms say in the less common states of a site.
+
+use quartermaster_core::domain::time::Moment;
+use serde_json::{Value, json};
+
+use super::super::fixture::stamp;
+use super::{BEGIN, Desk};
+
+const DAY_MS: u64 = 86_400_000;
+
+#[tokio::test]
+async fn only_the_affected_pool_and_slave_remark_on_refused_usage() {
+    let mut desk = Desk::new().await;
+    desk.act("create-pool", &[("name", "db"), ("quota", "1GB"), ("slaves", "db-1")]).await;
+    let report = |slave: &str, sequence: u64| json!({"slave": slave, "sequence": sequence, "rows": [{"bytes": 1}]});
+    for day in 0..=10 {
+        desk.cluster.in_memory.set_time(stamp(BEGIN + day * DAY_MS));
+        desk.api("POST", "usage", report("db-1", day + 1)).await;
+    }
+    desk.sign_in("admin").await;
+    desk.api("DELETE", "slaves/web-1", Value::Null).await;
+    let mut late = report("web-1", 2);
+    late["time"] = Moment(BEGIN).to_string().into();
+    desk.api("POST", "usage/late", json!({"reports": [{"report": late}]})).await;
+
+    for (page, is_affected) in [("pool?name=web", true), ("pool?name=db", false), ("slave?name=db-1", false)] {
+        let text = desk.get(&format!("/ui/{page}&from=2026-11-22&to=2026-11-24")).await.text;
+        assert_eq!(text.contains("incomplete or missing for 2026-11-22"), is_affected, "{page}: {text}");
+    }
+}
