@@ -182,6 +182,8 @@ pub(super) const SHARED_POOL: Parameter =
     parameter("shared", Repeated, "A pool whose part of the cost the others pay, by their volume. Can be repeated.");
 pub(super) const SPLIT_BY: Parameter =
     parameter("by", OneOf(&["index", "workers"]), "Split volume by index or, with `type`, seats by worker time.");
+pub(super) const CURRENT_POOLS: Parameter =
+    parameter("current", Boolean, "Leave out deleted pools, even if a later pool has the same name.");
 pub(super) const TO: Parameter = parameter("to", Date, "The last license day to include.");
 pub(super) const TO_TIME: Parameter = parameter("to", Text, "The latest date or time, inclusive.");
 pub(super) const USAGE_POOL: Parameter = parameter(

@@ -410,12 +410,12 @@ pub static ROUTES: &[Route] = &[
         .operation("usageDays", "Show daily usage, grouped by pool, slave or another dimension")
         .for_owners()
         .response(one::<schema::UsageHistory>())
-        .query(&[PERIOD, FROM, TO, BY, LIMIT, filter("name"), USAGE_POOL]),
+        .query(&[PERIOD, FROM, TO, BY, LIMIT, filter("name"), USAGE_POOL, CURRENT_POOLS]),
     sync_route("GET", "/api/v1/usage/top", VIEW, history::top)
         .operation("usageTop", "Show a day's top consumers with their share, average, peak and usage a week earlier")
         .for_owners()
         .response(one::<schema::UsageTop>())
-        .query(&[BY, DAY_OR_TODAY, LIMIT, USAGE_POOL]),
+        .query(&[BY, DAY_OR_TODAY, LIMIT, USAGE_POOL, CURRENT_POOLS]),
     sync_route("GET", "/api/v1/usage/totals", VIEW, history::totals)
         .operation("usageTotals", "Show a period's top consumers with their total and share")
         .for_owners()

@@ -18,6 +18,7 @@ const MAX_DAYS_OVER: usize = 10;
 pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &str) -> Section {
     let (head, title) = usage::head_and_title(by);
     let url = Url::api("usage/top").with("by", by).with("pool", pool).with("day", day).with("limit", ROWS);
+    let url = url.with("current", !pool.is_empty());
     let top: UsageTop = match visit.api.get(url).await {
         Ok(top) => top,
         Err(problem) => return Section::new(title).block(problem),

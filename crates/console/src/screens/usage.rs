@@ -62,7 +62,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Ok(history) => history,
         Err(problem) => return Ok(page.problem(problem).section(days)),
     };
-    let chart = stacked_chart(&history, &day_totals(visit, &history, pool).await?);
+    let chart = stacked_chart(&history, &day_totals(visit, &history, pool, false).await?);
     let is_adjusted = history.days.iter().any(|day| day.reported_bytes.is_some());
     let incomplete = Notice::new(Tone::Warning, "Today's usage is incomplete.")
         .more("Slaves hold their reports until the cluster has a leader.");
@@ -104,8 +104,14 @@ struct DayTotal {
 }
 
 /// Returns the figures of a pool, or of the whole cluster with the quota of all stacks that are active or were used.
-async fn day_totals(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTreeMap<Date, DayTotal>> {
-    let url = Url::api("usage/days").with("from", history.from).with("to", history.to);
+/// `is_current` leaves out earlier pools of the same name.
+async fn day_totals(
+    visit: &Visit,
+    history: &UsageHistory,
+    pool: &str,
+    is_current: bool,
+) -> Result<BTreeMap<Date, DayTotal>> {
+    let url = Url::api("usage/days").with("from", history.from).with("to", history.to).with("current", is_current);
     let url = if pool.is_empty() { url.with("by", "stack") } else { url.with("name", pool) };
     let totals: UsageHistory = visit.api.get(url).await?;
     let stacks = pools::stacks(visit).await?;
@@ -233,7 +239,7 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> (Section, Option<Secti
             return Ok((single_series_chart(&history), history));
         }
         let history = days(visit, period, "sourcetype", Selection::Pool(name)).await?;
-        let chart = stacked_chart(&history, &day_totals(visit, &history, name).await?);
+        let chart = stacked_chart(&history, &day_totals(visit, &history, name, true).await?);
         Ok::<_, Problem>((chart, history))
     };
 
@@ -273,7 +279,7 @@ pub(super) async fn of_stack(visit: &Visit, period: (Date, Date), stack: &str) -
 enum Selection<'a> {
     /// The rows with this name.
     Name(&'a str),
-    /// All rows within this pool.
+    /// All rows within this pool, without earlier pools of its name.
     Pool(&'a str),
 }
 
@@ -281,8 +287,8 @@ enum Selection<'a> {
 async fn days(visit: &Visit, (from, to): (Date, Date), by: &str, selection: Selection<'_>) -> Result<UsageHistory> {
     let url = Url::api("usage/days").with("by", by);
     let url = match selection {
-        Selection::Name(name) => url.with("name", name),
-        Selection::Pool(pool) => url.with("pool", pool),
+        Selection::Name(name) => url.with("name", name).with("current", by == "pool"),
+        Selection::Pool(pool) => url.with("pool", pool).with("current", true),
     };
     visit.api.get(url.with("limit", MAX_NAMES).with("from", from).with("to", to)).await
 }

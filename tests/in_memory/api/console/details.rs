@@ -28,3 +28,16 @@ async fn only_the_affected_pool_and_slave_remark_on_refused_usage() {
         assert_eq!(text.contains("incomplete or missing for 2026-11-22"), is_affected, "{page}: {text}");
     }
 }
+
+#[tokio::test]
+async fn a_pool_does_not_inherit_the_usage_of_a_deleted_one() {
+    let desk = Desk::new().await;
+    desk.api("DELETE", "pools/web", Value::Null).await;
+    desk.act("create-pool", &[("name", "web"), ("quota", "2GB"), ("slaves", "web-3")]).await;
+    desk.api("POST", "usage", json!({"slave": "web-3", "sequence": 1, "rows": [{"bytes": 7}]})).await;
+
+    assert_eq!(desk.read("usage/top?pool=web").await["bytes"], (3_u64 << 30) + 7);
+    assert_eq!(desk.read("usage/top?pool=web&current=true").await["bytes"], 7);
+    let page = desk.get("/ui/pool?name=web").await;
+    assert!(page.text.contains("web-3") && !page.text.contains("web-1"), "{}", page.text);
+}

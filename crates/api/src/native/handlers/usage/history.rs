@@ -269,8 +269,8 @@ fn quota(call: &Call, breakdown: Breakdown<'_>, day: Day) -> Option<(u64, bool)>
     pool_param(call).and_then(|_| breakdown.quota(day))
 }
 
-/// Returns the ids of all current and former pools with the name in the `pool` parameter. An owner is limited to their
-/// current pools, because an earlier pool of the same name may have belonged to somebody else.
+/// Returns the ids of the pools with the name in the `pool` parameter, including deleted ones unless `current` is set. An
+/// owner is limited to their current pools, because an earlier pool of the same name may have belonged to somebody else.
 fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
     let state = &call.view().state;
     let name = pool_param(call);
@@ -284,13 +284,23 @@ fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
         return Ok(Some(uids));
     }
 
-    let Some(name) = name else { return Ok(None) };
-    if !state.rules.counts_usage_by_pool() {
+    let is_current = call.head.flag("current")?;
+    if name.is_none() && !is_current {
+        return Ok(None);
+    }
+    if name.is_some() && !state.rules.counts_usage_by_pool() {
         return Err(needs_upgrade("usage within a pool").into());
     }
-    let named = state.pools.histories.iter().filter(|(_, pool)| pool.name == name);
-    let uids: Vec<PoolUid> = named.map(|(uid, _)| *uid).collect();
-    if uids.is_empty() { Err(missing("pool", name)) } else { Ok(Some(uids)) }
+
+    let wanted = state.pools.histories.iter().filter(|(uid, pool)| {
+        let exists = || state.pools.by_name.get(&pool.name).is_some_and(|current| current.uid == **uid);
+        name.is_none_or(|name| pool.name == name) && (!is_current || exists())
+    });
+    let uids: Vec<PoolUid> = wanted.map(|(uid, _)| *uid).collect();
+    match name {
+        Some(name) if uids.is_empty() => Err(missing("pool", name)),
+        _ => Ok(Some(uids)),
+    }
 }
 
 fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
