@@ -45,13 +45,12 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
 
     let available = seats.available.map_or_else(|| Cell::text("unknown"), Cell::number);
     let available = available.note(binding.map(reading).unwrap_or_default());
-    let is_closed = seats.rules.as_ref().is_some_and(|rules| rules.allow.as_ref().is_some_and(Vec::is_empty));
 
     vec![
         visit.named("seat-type", &seats.product).note(&seats.description),
         Cell::share(seats.used + held_outside, seats.count).note(breakdown.unwrap_or_default()),
         count(seats.waiting, SeatState::Waiting),
-        if is_closed { available.further_note("Nobody is allowed") } else { available },
+        if seats.closed { available.further_note("Nobody is allowed") } else { available },
         Cell::number(seats.kept),
         count(seats.borrowed, SeatState::Borrowed),
         Cell::share(seats.used_workers, seats.workers),

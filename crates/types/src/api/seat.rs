@@ -30,6 +30,9 @@ pub struct SeatType {
     /// that are reserved, lack workers, or go to waiting clients first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available: Option<u64>,
+    /// True if the type's rules allow nobody to take a seat.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub closed: bool,
     /// Number of free seats that are reserved.
     pub kept: u64,
     /// Number of borrowed seats, which are included in `used`.

@@ -41,3 +41,16 @@ async fn a_pool_does_not_inherit_the_usage_of_a_deleted_one() {
     let page = desk.get("/ui/pool?name=web").await;
     assert!(page.text.contains("web-3") && !page.text.contains("web-1"), "{}", page.text);
 }
+
+#[tokio::test]
+async fn a_seat_type_that_nobody_may_use_has_no_available_seats() {
+    let desk = Desk::new().await;
+    desk.api("DELETE", "sessions/1", Value::Null).await;
+    for (allow, available) in [("nobody", 0), ("everybody", 1)] {
+        desk.act("limit-seats?name=review", &[("allow", allow)]).await;
+        assert_eq!(desk.read("seats").await["items"][0]["available"], available);
+        for page in ["/ui/", "/ui/seats"] {
+            assert_eq!(desk.get(page).await.text.contains("Nobody is allowed"), available == 0, "{page}");
+        }
+    }
+}

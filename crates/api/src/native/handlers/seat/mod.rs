@@ -69,13 +69,15 @@ pub(super) fn may_see(call: &Call) -> Result<()> {
 fn to_schema(state: &State, view: &TypeView<'_>) -> schema::SeatType {
     let seat_type = view.seat_type;
     let tally = view.tally;
+    let closed = state.seats.rules_of(&seat_type.name).allow.as_ref().is_some_and(|allowed| allowed.is_empty());
     schema::SeatType {
         product: seat_type.name.to_string(),
         description: seat_type.description.to_string(),
         count: seat_type.count,
         used: view.used,
         free: view.free,
-        available: Some(view.available),
+        available: Some(if closed { 0 } else { view.available }),
+        closed,
         kept: tally.held_back,
         borrowed: tally.borrowed,
         proofs_without_seat: Some(proofs::without_seat(state, &seat_type.name)).filter(|proofs| *proofs > 0),
