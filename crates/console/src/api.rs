@@ -13,6 +13,7 @@ use quartermaster_api::request::{Head, Raw, Request};
 use quartermaster_api::response::{Content, Response};
 use quartermaster_api::{Context, DialectId};
 use quartermaster_presentation::refusal_messages::for_people;
+use quartermaster_replica::Consistency;
 use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse, Refusal, WARNING_HEADER};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -123,6 +124,12 @@ pub(super) struct Api {
 }
 
 impl Api {
+    /// Returns true if the cluster has already processed a request by this user with this idempotency key.
+    pub(super) async fn has_processed(&self, user: &str, key: &str) -> bool {
+        let view = self.cx.replica.view(Consistency::Stale, self.head.deadline).await;
+        view.is_ok_and(|view| view.state.replies.keys.get(&user.into(), &key.into()).is_some())
+    }
+
     pub(super) const fn new(cx: Arc<Context>, head: Arc<Head>) -> Api {
         Api { cx, head, credential: None, at: String::new() }
     }

@@ -41,6 +41,8 @@ pub(super) const SWITCHED: &str = "switched";
 
 const USER: &str = "_user";
 const PASSWORD: &str = "_password";
+/// The idempotency key with which the sign-in form replaces a one-time password.
+const REPLACEMENT_KEY: &str = "_replacement_key";
 /// The two inputs for the password that replaces a one-time password.
 const NEW_PASSWORD: [&str; 2] = ["_new_password", "_repeated"];
 
@@ -147,13 +149,17 @@ async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> 
     let user = values.get(USER);
     let old = values.get(PASSWORD);
     let [new, repeated] = NEW_PASSWORD.map(|name| values.get(name));
-    let checked = check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await;
+    let key = values.get(REPLACEMENT_KEY);
+
     // After a double click, the first request has already set the new password, so signing in with that decides.
-    let was_replaced =
-        |problem: &Problem| problem.status == StatusCode::UNAUTHORIZED && !new.is_empty() && new == repeated;
-    let caller = match checked.map_err(|error| Problem::of(&api.head, error)) {
-        Err(problem) if was_replaced(&problem) => return Ok(new),
-        checked => checked?.0,
+    let was_replaced = async || api.has_processed(user, key).await;
+    if was_replaced().await {
+        return Ok(new);
+    }
+    let caller = match check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await {
+        Ok((caller, _)) => caller,
+        Err(_) if was_replaced().await => return Ok(new),
+        Err(error) => return Err(Problem::of(&api.head, error)),
     };
 
     if !values.has(NEW_PASSWORD[0]) {
@@ -169,8 +175,9 @@ async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> 
     // Whoever generated the one-time password has already decided about the user's tokens.
     let body = json!({"password": new, "end_tokens": false});
     let call = Call::new(Method::PUT, Url::api("users").join(user).join("password"), body.to_string());
+    let call = Call { key: key.to_owned(), ..call };
     match (Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }).write(&call).await {
-        Err(problem) if !was_replaced(&problem) => Err(problem),
+        Err(problem) if !was_replaced().await => Err(problem),
         _ => Ok(new),
     }
 }
@@ -216,12 +223,14 @@ fn form_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem
         input(USER, "User name", "text", "username").value(sent.get(USER)),
         input(PASSWORD, "Password", "password", "current-password"),
     ];
+    let mut hidden = carried.into_pairs();
     if sent.get(PASSWORD).starts_with(ONE_TIME) || sent.has(NEW_PASSWORD[0]) {
+        hidden.push((REPLACEMENT_KEY.to_owned(), uuid::Uuid::new_v4().to_string()));
         let names = NEW_PASSWORD.into_iter().zip(["New password", "Confirm new password"]);
         inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
     }
 
-    let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
+    let form = Form { hidden, ..Form::post(&Url::of(head), inputs, "Sign in") };
     let providers = Some(oidc::links(cx, head)).filter(|links| !links.is_empty()).map(Block::Links);
     bare_page(&page.section(Section::new("").blocks(providers).block(form)))
         .with("www-authenticate", "Cookie realm=\"quartermaster\"")

@@ -16,7 +16,6 @@
 
 use hyper::{Method, StatusCode};
 use quartermaster_api::response::Response;
-use quartermaster_replica::Consistency;
 use quartermaster_types::api::{SignedPosition, TokenAnswer};
 
 use super::acceptance::SHOWN;
@@ -591,8 +590,7 @@ impl<'a> Draft<'a> {
 
 /// Returns true if the cluster has already processed a request by this user with this key.
 pub(super) async fn was_processed(visit: &Visit, key: &str) -> bool {
-    let view = visit.api.cx.replica.view(Consistency::Stale, visit.api.head.deadline).await;
-    view.is_ok_and(|view| view.state.replies.keys.get(&visit.identity.username.as_str().into(), &key.into()).is_some())
+    visit.api.has_processed(&visit.identity.username, key).await
 }
 
 /// Returns true if the input matches a name as the page displays it.

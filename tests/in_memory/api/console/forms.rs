@@ -523,6 +523,11 @@ async fn a_new_password_can_be_sent_twice() {
     second.is(200, "notice info");
     let typed =
         [("_password", one_time.as_str()), ("_new_password", "her own password"), ("_repeated", "her own password")];
+    // Each typo is one failed login, so four of them do not lock the account.
+    let mistyped = format!("{one_time}x");
+    for _typo in 0..4 {
+        desk.send(&second, &[("_password", mistyped.as_str()), typed[1], typed[2]]).await.is(401, "");
+    }
     for _click in 0..2 {
         desk.send(&second, &typed).await.is(303, "");
     }
