@@ -357,5 +357,7 @@ predicates! {
         counts_reporting_slaves_only,
         /// The removal of a slave is recorded by a long hash, so that it casts no doubt on the reports of others.
         tells_removed_slaves_apart,
+        /// A repeated request for a token moves its creation along with its expiry, so that its lifetime stays the same.
+        keeps_lifetime_of_repeated_tokens,
     }
 }

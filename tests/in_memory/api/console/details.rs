@@ -1,9 +1,10 @@
 //! What pages and forms say in the less common states of a site.
 
 use quartermaster_core::domain::time::Moment;
+use quartermaster_types::api::Timestamp;
 use serde_json::{Value, json};
 
-use super::super::fixture::stamp;
+use super::super::fixture::{PASSWORD, stamp};
 use super::{BEGIN, Desk};
 
 const DAY_MS: u64 = 86_400_000;
@@ -53,4 +54,20 @@ async fn a_seat_type_that_nobody_may_use_has_no_available_seats() {
             assert_eq!(desk.get(page).await.text.contains("Nobody is allowed"), available == 0, "{page}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_double_click_does_not_lengthen_a_token() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/create-token").await;
+    for click in 0..2 {
+        desk.cluster.in_memory.set_time(stamp(BEGIN + 60_000 * click));
+        desk.send(&form, &[("label", "twice"), ("ttl_ms", "30d"), ("_own_password", PASSWORD)]).await;
+    }
+
+    let tokens = desk.read("tokens").await;
+    let token = tokens["items"].as_array().unwrap().iter().find(|token| token["label"] == "twice").expect("a token");
+    let time = |field: &str| token[field].as_str().unwrap().parse::<Timestamp>().unwrap().millis();
+    assert!(time("created") > BEGIN);
+    assert_eq!(time("expires") - time("created"), 30 * DAY_MS);
 }

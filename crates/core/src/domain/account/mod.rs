@@ -442,7 +442,8 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     let expires = state.now.plus_ms(request.ttl_ms);
     let before = deduplication::token_of_key(state, intent).and_then(|id| state.accounts.tokens.get(id));
     if let Some(before) = before.filter(|before| before.user == *request.user && before.expires > state.now) {
-        let token = Token { version: before.version + 1, hash: request.hash, expires, ..before.clone() };
+        let created = if state.rules.keeps_lifetime_of_repeated_tokens() { state.now } else { before.created };
+        let token = Token { version: before.version + 1, hash: request.hash, created, expires, ..before.clone() };
         return Ok(vec![Event::TokenPut { token }]);
     }
 
