@@ -13,7 +13,7 @@ pub fn heading(column: &str) -> &str {
 /// The rows come from [`csv_row`](crate::license_grants::csv_row), which adds the fields that a license lacks.
 pub const LICENSES: &[&str] = pointers!(
     [License: id label owner format kind state issue key created starts expires installed terms; "quota_bytes" "seats"]
-    [License: unused; "amount" "unit" "grants" "accepted_by" "terms/0/stack"]
+    [License: unused; "amount" "unit" "grants" "accepted_by" "terms/0/stack" "name"]
 );
 pub const KEYS: &[&str] = pointers!([Key: id label algorithm trusted_since distrusted_since public_key]);
 pub const POOLS: &[&str] = pointers!([Pool:

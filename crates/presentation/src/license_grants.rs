@@ -54,6 +54,7 @@ pub fn csv_row(license: &License) -> Value {
     row["amount"] = json!(amount);
     row["unit"] = json!(unit);
     row["accepted_by"] = json!(license.acceptance.as_ref().map(|acceptance| &acceptance.user));
+    row["name"] = license.display_name().into();
     row["grants"] = grants(license).join(", ").into();
     row
 }

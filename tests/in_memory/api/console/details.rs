@@ -71,3 +71,9 @@ async fn a_double_click_does_not_lengthen_a_token() {
     assert!(time("created") > BEGIN);
     assert_eq!(time("expires") - time("created"), 30 * DAY_MS);
 }
+
+#[tokio::test]
+async fn the_csv_list_of_licenses_has_their_names() {
+    let csv = Desk::new().await.get("/ui/export/licenses.csv").await.body.replace('"', "");
+    assert!(csv.lines().any(|line| line.ends_with(",Acme")), "{csv}");
+}

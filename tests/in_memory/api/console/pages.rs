@@ -277,7 +277,7 @@ async fn a_features_page_shows_its_holders() {
 async fn the_export_of_licenses_has_what_they_grant() {
     let file = Desk::new().await.get("/ui/export/licenses.csv").await.text.replace('"', "");
     assert!(
-        file.lines().next().unwrap().ends_with(",quota_bytes,seats,unused,amount,unit,grants,accepted_by,stack"),
+        file.lines().next().unwrap().ends_with(",quota_bytes,seats,unused,amount,unit,grants,accepted_by,stack,name"),
         "{file}"
     );
     assert!(file.contains(",107374182400,bytes,100 GB a day to stack enterprise, 1 seat of review"), "{file}");
