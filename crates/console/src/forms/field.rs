@@ -4,6 +4,7 @@
 //! `Field::parse` converts the submitted text back.
 
 use quartermaster_core::domain::cluster::policy::Policy;
+use quartermaster_presentation::fields::name;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_types::api::{KnownRight, Page, Pool, QueueOrder, Role, Stack};
 use quartermaster_types::duration::{self, millis};
@@ -179,7 +180,9 @@ impl Field {
                 .map(Value::from)
                 .map_err(|_invalid| format!("“{}” is not a whole number without a sign", truncate(text))),
             Kind::Bytes => quantity::bytes(text).map(Value::from).map_err(|error| error.to_string()),
-            Kind::Span if text == "0" => Ok(0.into()),
+            Kind::Span if text == "0" || (text == "never" && self.name == name!(Settings.backup_every_ms)) => {
+                Ok(0.into())
+            }
             Kind::Span if duration::missing_unit_warning(text).is_some() => {
                 Err(format!("the unit is missing; write {0}s, {0}m, {0}h or {0}d", truncate(text)))
             }

@@ -1,6 +1,7 @@
 //! What some forms do beyond sending their fields. A [`Draft`](super::Draft) asks its action's flow at each step.
 
 use quartermaster_api::response::Response;
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{Page, UserGroup};
 use serde_json::Value;
 
@@ -9,7 +10,7 @@ use super::entries::Effects;
 use super::issuing::Purpose;
 use super::{ActionId, Values, acceptance, edits, entries, password, preview, token};
 use crate::api::{Call, Problem, Result, body};
-use crate::view::{Block, Input, Notice};
+use crate::view::{Block, Input, Notice, Prose, Tone};
 use crate::visit::Visit;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,6 +56,11 @@ impl Flow {
     pub(super) fn notice(self, visit: &Visit) -> Option<Notice> {
         match self {
             Flow::Token => token::notice(visit),
+            Flow::License(Purpose::Issue) if !visit.may(Right::ManageTrust) => {
+                let reason =
+                    Prose::fixed("It needs the `manage_trust` permission, because the cluster must trust a new key.");
+                Some(Notice::new(Tone::Warning, "You can preview this, but not confirm it.").prose(reason))
+            }
             _ => None,
         }
     }

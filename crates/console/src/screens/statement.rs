@@ -5,13 +5,13 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{
-    self, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, UsageAdjustment, percent_text,
+    self, Cents, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, UsageAdjustment, percent_text,
 };
 use quartermaster_types::quantity::human;
 
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use super::{missing_data, period, pools};
-use crate::api::Result;
+use crate::api::{Problem, Result};
 use crate::url::Url;
 use crate::view::{Block, Cell, Choice, Control, Input, Notice, Page, Section, Table, Tone, grouped, hours};
 use crate::visit::Visit;
@@ -22,6 +22,11 @@ const MAX_CHOICES: usize = 1_000;
 /// Returns the API request for the page, and its response. The default period is last month, or this month if there
 /// is no data for last month.
 pub(crate) async fn load(visit: &Visit) -> Result<(Url, Statement)> {
+    let cost = visit.param("cost").trim();
+    if !cost.is_empty() {
+        cost.parse::<Cents>().map_err(|error| Problem::bad_input(format!("Total cost: {error}")))?;
+    }
+
     let url = request(visit, PeriodPreset::LastMonth);
     let statement: Statement = visit.api.get(url.clone()).await?;
 

@@ -1,6 +1,7 @@
 //! Notices: boxed messages that report a success, an error or a warning.
 
 use askama::Template;
+use quartermaster_types::api::{NewPassword, Refusal};
 
 use super::{Clock, Link, Prose, Tone, sentence};
 use crate::api::Problem;
@@ -50,12 +51,24 @@ impl From<Problem> for Notice {
             );
         }
 
-        let message = sentence(&problem.message);
+        // A name keeps its case, because `Bob` and `bob` can be two accounts.
+        let first_word = problem.message.split(' ').next();
+        let mut names = problem.error.numbers.as_object().into_iter().flat_map(|numbers| numbers.values());
+        let message = if names.any(|name| name.as_str() == first_word) {
+            format!("{}.", problem.message.trim_end_matches('.'))
+        } else {
+            sentence(&problem.message)
+        };
         let is_refusal = problem.refusal().is_some();
         let text = if is_refusal { Prose::refusal(&message, &problem.error.numbers) } else { Prose::plain(&message) };
         let mut notice = Notice { tone: Tone::Bad, text, more: Vec::new(), link: None };
-        if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
+        if problem.error.code == NewPassword::UNDECIDED {
+            notice = notice.more("Choose below whether to revoke or keep them.");
+        } else if !FOR_PROGRAMMERS.contains(&problem.error.code.as_str()) {
             notice = notice.prose(Prose::fixed(&sentence(&problem.error.hint)));
+        }
+        if matches!(problem.refusal(), Some(Refusal::LastLicenseOfActiveGroup { .. })) {
+            notice = notice.more("To set another amount yourself, choose Issue your own on the Licenses page.");
         }
         match problem.record {
             Some(record) => notice.link("Why?", Url::page("record").with("name", record)),

@@ -77,3 +77,16 @@ async fn the_csv_list_of_licenses_has_their_names() {
     let csv = Desk::new().await.get("/ui/export/licenses.csv").await.body.replace('"', "");
     assert!(csv.lines().any(|line| line.ends_with(",Acme")), "{csv}");
 }
+
+#[tokio::test]
+async fn errors_use_the_terms_of_the_form() {
+    let desk = Desk::new().await;
+    desk.get("/ui/statement?cost=1%2C000").await.is(400, "Total cost: expected an amount such as 1200");
+
+    desk.act("edit-settings", &[("backup_every_ms", "never")]).await;
+    assert_eq!(desk.read("settings").await["backup_every_ms"], 0);
+
+    let form = desk.get("/ui/do/delete-user?name=admin").await;
+    let refusal = desk.send(&form, &[("_confirmed", "admin")]).await;
+    assert!(refusal.text.contains("admin") && !refusal.text.contains("Admin "), "{}", refusal.text);
+}

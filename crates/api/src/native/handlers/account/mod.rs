@@ -365,7 +365,7 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let ttl_ms = request.ttl_ms.unwrap_or(default_ttl_ms);
     let kind = match (request.renewing, request.restricted) {
         (true, _) if is_person => {
-            return Err(bad_body(format!("{user} signs in through a provider, and cannot have a renewing token")));
+            return Err(bad_body(format!("user {user} signs in through a provider, and cannot have a renewing token")));
         }
         (true, false) => return Err(bad_body("a renewing token must be restricted".to_owned())),
         (true, true) => TokenKind::Renewing { ttl_ms },

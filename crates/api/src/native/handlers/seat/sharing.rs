@@ -97,7 +97,7 @@ pub(in crate::native) fn findings(state: &State) -> impl Iterator<Item = Finding
         let Backlog { user, jobs, blocked_users } = queue::blocking_backlog(&state.seats, name)?;
         Some(fact(state, kinds::SEAT_BACKLOG, name).worded(move || {
             let others = counted(blocked_users, "other user");
-            let text = format!("{user} has {jobs} jobs waiting for seat type {name}, ahead of {others}");
+            let text = format!("user {user} has {jobs} jobs waiting for seat type {name}, ahead of {others}");
             (text, Advice::new("let the users take turns", &with_name("seat rules", name, "--order fair")))
         }))
     })
