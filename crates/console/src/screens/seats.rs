@@ -139,10 +139,13 @@ fn rules_section(visit: &Visit, seats: &SeatType) -> Section {
             value => (rule.label, Cell::field(&visit.clock, rule.name, value)),
         }
     });
+    let priorities = seats.rules.iter().flat_map(|rules| &rules.priorities).filter(|_| visit.may(Right::View));
+    let priorities: Vec<String> = priorities.map(|(principal, priority)| format!("{principal} ({priority})")).collect();
+    let priorities = (!priorities.is_empty()).then(|| ("Priorities", Cell::names(&priorities)));
     Section::new("Limits")
         .half()
         .links(visit.actions(&[ActionId::LimitSeats], &seats.product))
-        .block(Block::facts(rules))
+        .block(Block::facts(rules.chain(priorities)))
 }
 
 fn reservations(seats: &SeatType) -> Section {
