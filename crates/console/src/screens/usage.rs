@@ -209,6 +209,10 @@ fn stacked_chart(history: &UsageHistory, totals: &BTreeMap<Date, DayTotal>) -> B
         Some(BarValues { parts, limit: total.and_then(|total| total.quota) })
     });
     name_adjusted_bars(&mut bars, history.from, totals);
+    for (bar, date) in bars.iter_mut().zip(history.from.0.iter_days()) {
+        let listed = history.days.iter().find(|day| day.day == Date(date)).map_or(0, |day| day.bytes);
+        bar.is_undivided = totals.get(&Date(date)).is_some_and(|total| (1..listed).contains(&total.billed));
+    }
 
     // A part is dropped if it is empty on every day.
     let mut series: Vec<&str> = largest.iter().map(|series| series.label).chain(["All others", "Adjusted"]).collect();
@@ -331,7 +335,7 @@ pub(super) async fn hours(visit: &Visit) -> Result<Block> {
         let format_start = |format| visit.clock.zone.format(start, format);
         let tick =
             if matches!(format_start("%H").as_str(), "00" | "12") { format_start("%a %H:%M") } else { String::new() };
-        Bar { name: format_start("%Y-%m-%d %H:%M"), axis_label: tick, parts, limit: None }
+        Bar { name: format_start("%Y-%m-%d %H:%M"), axis_label: tick, parts, limit: None, is_undivided: false }
     });
     Ok(volume_chart("Volume by hour", &["Reported in that hour"], &bars.collect::<Vec<_>>()))
 }

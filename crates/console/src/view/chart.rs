@@ -38,6 +38,8 @@ pub(crate) struct Bar {
     /// A value for each series.
     pub(crate) parts: Vec<u64>,
     pub(crate) limit: Option<u64>,
+    /// True if only the sum is known, so that the other parts are unknown rather than 0.
+    pub(crate) is_undivided: bool,
 }
 
 #[derive(Template)]
@@ -90,7 +92,7 @@ struct Scale {
 
 impl Bar {
     pub(crate) fn for_day(day: Date, parts: Vec<u64>, limit: Option<u64>) -> Bar {
-        Bar { name: day.to_string(), axis_label: day.0.format("%b %-d").to_string(), parts, limit }
+        Bar { name: day.to_string(), axis_label: day.0.format("%b %-d").to_string(), parts, limit, is_undivided: false }
     }
 
     fn total(&self) -> u64 {
@@ -248,7 +250,9 @@ fn data_table(unit: Unit, series: &[String], bars: &[Bar]) -> Table {
     let heads: Vec<&str> = ["When"].into_iter().chain(series.iter().map(String::as_str)).chain(limit).collect();
     let row = |bar: &Bar| {
         let limit = bar.limit.map_or_else(|| Cell::figure(""), |limit| unit.limit_cell(limit));
-        let values = bar.parts.iter().map(|value| unit.cell(*value));
+        let is_unknown = |value: u64| bar.is_undivided && value == 0;
+        let values =
+            bar.parts.iter().map(|value| if is_unknown(*value) { Cell::figure("unknown") } else { unit.cell(*value) });
         [Cell::text(&bar.name)].into_iter().chain(values).chain([limit]).collect()
     };
     Table::new(&heads, bars.iter().rev().filter(|bar| !bar.parts.is_empty()).map(row))

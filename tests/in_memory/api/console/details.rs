@@ -90,3 +90,18 @@ async fn errors_use_the_terms_of_the_form() {
     let refusal = desk.send(&form, &[("_confirmed", "admin")]).await;
     assert!(refusal.text.contains("admin") && !refusal.text.contains("Admin "), "{}", refusal.text);
 }
+
+#[tokio::test]
+async fn the_journal_of_a_pool_has_a_move_out_of_its_pattern() {
+    let desk = Desk::new().await;
+    for (pool, slaves) in [("apps", "app-*"), ("db", "db-*"), ("lab", "lab-1")] {
+        desk.act("create-pool", &[("name", pool), ("quota", "1GB"), ("slaves", slaves)]).await;
+    }
+    desk.api("POST", "usage", json!({"slave": "app-9", "sequence": 1, "rows": [{"bytes": 1}]})).await;
+    desk.api("POST", "pools/lab/slaves", json!({"slaves": ["app-9"]})).await;
+
+    for (pool, moves) in [("apps", 1), ("db", 0), ("lab", 1)] {
+        let found = desk.read(&format!("journal?after=0&kind=move_slaves&object={pool}")).await;
+        assert_eq!(found["records"].as_array().map(Vec::len), Some(moves), "{pool}: {found}");
+    }
+}

@@ -36,6 +36,8 @@ pub struct Subject {
     node: Option<u64>,
     licenses: Vec<LicenseId>,
     pools: Vec<PoolUid>,
+    /// The patterns of the pool with this name.
+    patterns: Vec<Name>,
 }
 
 impl Subject {
@@ -47,8 +49,10 @@ impl Subject {
         let node = state.nodes.by_id.iter().rev().find(|(_, node)| node.address.name == name).map(|(id, _)| *id);
         let id = known_as(state, name);
         let slave = state.slaves.get(&id).or_else(|| state.slaves.values().find(|slave| slave.label == name));
+        let members = state.pools.by_name.get(name).into_iter().flat_map(|pool| &pool.members.named);
 
         Subject {
+            patterns: members.filter(|member| pattern::prefix(member).is_some()).cloned().collect(),
             name: name.into(),
             is_slave: slave.is_some() || id.ends_with('*'),
             slave: slave.map_or_else(|| id.clone(), |slave| slave.id.clone()),
@@ -77,6 +81,7 @@ impl Subject {
         }
 
         match &record.outcome {
+            Outcome::Done(events) if record.kind == CommandKind::MoveSlaves && self.may_lose_slaves(events) => true,
             Outcome::Done(events) => events.iter().any(|event| self.is_in_event(event)),
             Outcome::Counted(batch) => batch
                 .reports()
@@ -88,6 +93,13 @@ impl Subject {
             }),
             Outcome::Repeated { .. } => false,
         }
+    }
+
+    /// Returns true if a move may have taken a slave from one of the subject's patterns. That does not edit the subject, and
+    /// the record has only the destination's whole list.
+    fn may_lose_slaves(&self, events: &[Event]) -> bool {
+        let Some(Event::PoolEdited { members, .. }) = events.last() else { return false };
+        self.patterns.iter().any(|own| members.named.iter().any(|member| pattern::matches(own, member)))
     }
 
     fn is_session(&self, id: u64) -> bool {
