@@ -207,7 +207,7 @@ async fn a_list_that_is_cut_keeps_the_losses_and_the_newest_silence() {
 #[tokio::test]
 async fn short_lived_hosts_do_not_displace_a_forgotten_one() {
     let estate = Estate::new();
-    estate.pool("web", 100_000, "web-*").await;
+    estate.pool("web", 1_000, "web-*").await;
     estate.report("web-steady", 1).await;
     for thousand in 0..11 {
         let hosts: Vec<_> = (0..1_000).map(|number| report(&format!("web-{thousand}-{number}"), 1, 1)).collect();

@@ -218,8 +218,11 @@ pub(crate) fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
     };
     // Capitalize the text, unless it is the name that another license server gives to the quantity.
     let name = if loss.kind == "level" { loss.name.replace('_', " ") } else { loss.name.clone() };
-    let entitlement =
-        if loss.source.is_some() { loss.what.clone() } else { sentence(&loss.what.replace(&loss.name, &name)).trim_end_matches('.').into() };
+    let entitlement = if loss.source.is_some() {
+        loss.what.clone()
+    } else {
+        sentence(&loss.what.replace(&loss.name, &name)).trim_end_matches('.').into()
+    };
     [Cell::text(entitlement).note(loss.change()), used, verdict(loss.verdict.as_ref())]
 }
 
