@@ -49,7 +49,8 @@ fn table(visit: &Visit, changes: &[&Change]) -> Table {
         let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
         vec![
             object,
-            Cell::text(words(&change.field)).note(from.unwrap_or_default()),
+            Cell::text(if change.kind == "limit" { "Licensed".to_owned() } else { words(&change.field) })
+                .note(from.unwrap_or_default()),
             value(&change.before),
             value(&change.after),
         ]
