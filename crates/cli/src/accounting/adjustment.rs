@@ -29,9 +29,9 @@ Examples:
   quartermaster usage adjust --slave db-1 --day 2026-11-22 --undo --reason 'it was right'
   quartermaster usage adjust --day 2026-11-22 --pool web --subtract 30GB --reason 'old logs'
   quartermaster usage adjust --day 2026-11-22 --pool web --undo --reason 'wrong pool'
-  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --slave web-1 --add 0B --reason 'lost'
-  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --slave web-1 --reopen --reason 'found'
-  quartermaster usage adjust --day 2026-11-22 --slave web-1 --drop-estimate --reason 'it has reported'
+  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --slave db --add 0B --reason 'lost'
+  quartermaster usage adjust --from 2026-11-16 --to 2026-11-22 --slave db --reopen --reason 'found'
+  quartermaster usage adjust --day 2026-11-22 --slave db --drop-estimate --reason 'it has reported'
 
 --reason is required, and --dry-run shows the result first. The corrections of different slaves add up.
 Only --set can withdraw a warning, and it also requires the `manage_trust` permission.
