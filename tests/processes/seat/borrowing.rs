@@ -112,6 +112,6 @@ fn a_sites_own_seat_keeps_its_format_and_is_free_at_once() {
     assert!(!cluster.run("seat borrow laptop --for 48h --out laptop.proof").succeeds().stderr().contains(STAYS));
     assert_eq!(saved_proof(&cluster)["format"], "quartermaster-borrow-1");
 
-    cluster.run("seat return laptop").succeeds().prints_to_stderr("returned 1");
+    cluster.run("seat return laptop").succeeds().prints_to_stderr("returned seat 1");
     cluster.run("seat take solver").succeeds();
 }

@@ -32,7 +32,7 @@ const AVAILABLE: &str = pointer!(SeatType.available);
 
 const SHARING: [Field; 2] = [
     ("Order", pointer!(SeatType.rules, SeatRules.order), Kind::Plain),
-    ("Limits in tokens", pointer!(SeatType.limits), Kind::Plain),
+    ("Seat limits", pointer!(SeatType.limits), Kind::Plain),
 ];
 
 const COLUMNS: [Field; 3] = [

@@ -405,7 +405,7 @@ async fn return_seat(context: &Context, name: String) -> Result<(), Failure> {
         warnings::warn(warning);
     }
     if !node_warnings.iter().any(|warning| warning.starts_with(STAYS_BORROWED)) {
-        context.out.say(&format!("returned {id}"));
+        context.out.say(&format!("returned seat {id}"));
     }
     Ok(())
 }

@@ -164,12 +164,7 @@ fn token_limits(visit: &Visit, seats: &SeatType) -> Option<Section> {
     let limits = seats.limits.as_ref()?;
     let rows = limits.iter().map(|limit| vec![Cell::text(&limit.principal), Cell::share(limit.used, limit.tokens)]);
     let table = Table::new(&["For", "In use"], rows).or("No user or group has a limit.");
-    Some(
-        Section::new("Limits in tokens")
-            .half()
-            .links(visit.actions(&[ActionId::LimitTokens], &seats.product))
-            .block(table),
-    )
+    Some(Section::new("Seat limits").half().links(visit.actions(&[ActionId::LimitTokens], &seats.product)).block(table))
 }
 
 /// Charts the daily peaks of the selected period and, if there were any, its true denials.
