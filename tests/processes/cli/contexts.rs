@@ -279,7 +279,7 @@ fn hints_refer_to_the_address_ca_and_credentials_that_were_given() {
         check(format!("{verb} {own} --user {ADMIN} --password-file wrong"), 4, "wrong user name or password");
         check(format!("{verb} {own} --token-file wrong"), 4, "the token in wrong");
     }
-    let login = format!("login {own} --user {ADMIN} --password-file password --out token");
+    let login = format!("login {own} --user {ADMIN} --password-file password --out token --label login");
     check(login, 0, "now using context test");
     check("token revoke login".to_owned(), 0, "token");
     check("pool list".to_owned(), 4, "the login for context test is no longer valid");
