@@ -145,7 +145,7 @@ fn parents_do_not_notice_twenty_pauses() {
     fs::write(cluster.path("solve"), solver).unwrap();
 
     let mut parents = vec![
-        ("script", "exec script -qec 'sh solve script' /dev/null"),
+        ("script", "exec script -qec 'exec sh solve script' /dev/null"),
         ("shell", "exec bash -c 'set -m; sh solve shell; exit $?'"),
     ];
     // Only root needs no password.
@@ -167,6 +167,14 @@ fn parents_do_not_notice_twenty_pauses() {
         wait_for_state("(stopped)");
         tunnel.repair();
     }
+
+    // Signals do not queue, so `script` would miss the end of a child while the SIGCHLD of its pause is still pending.
+    wait_for_state("(sleeping)");
+    let status = |pid: &str| fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is alive");
+    let solver = status(&wait_for_line(&cluster, "script"));
+    let parent = solver.lines().find_map(|line| line.strip_prefix("PPid:\t")).expect("a parent");
+    wait_for_text("ShdPnd:\t0000000000000000", || status(parent));
+
     assert!(jobs.iter_mut().all(Process::is_running));
     fs::write(cluster.path("finish"), "").unwrap();
     for job in &mut jobs {
