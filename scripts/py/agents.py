@@ -186,7 +186,7 @@ def make_tree(folder, files=500, most=20_000):
     """Files that lie still, all different: copies would not count."""
     folder.mkdir(parents=True, exist_ok=True)
     for number in range(files):
-        (folder / f"{number}.txt").write_bytes(os.urandom(random.randint(1, most)))
+        (folder / f"{number}.txt").write_text(os.urandom(random.randint(4, most) // 2).hex())
     return folder
 
 
