@@ -5,7 +5,7 @@ use quartermaster_types::api::Timestamp;
 use serde_json::{Value, json};
 
 use super::super::fixture::{PASSWORD, stamp};
-use super::{BEGIN, Desk};
+use super::{BEGIN, Desk, between};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -22,11 +22,14 @@ async fn only_the_affected_pool_and_slave_remark_on_refused_usage() {
     desk.api("DELETE", "slaves/web-1", Value::Null).await;
     let mut late = report("web-1", 2);
     late["time"] = Moment(BEGIN).to_string().into();
-    desk.api("POST", "usage/late", json!({"reports": [{"report": late}]})).await;
+    let refused = desk.api("POST", "usage/late", json!({"reports": [{"report": late}]})).await;
+    assert_eq!(refused["results"][0]["reason"], "forgotten", "{refused}");
 
     for (page, is_affected) in [("pool?name=web", true), ("pool?name=db", false), ("slave?name=db-1", false)] {
-        let text = desk.get(&format!("/ui/{page}&from=2026-11-22&to=2026-11-24")).await.text;
-        assert_eq!(text.contains("incomplete or missing for 2026-11-22"), is_affected, "{page}: {text}");
+        let text = desk.get(&format!("/ui/{page}")).await.text;
+        // The days before the cluster existed are unknown everywhere.
+        let days = between(&text, "incomplete or missing for ", ".").next().unwrap_or_default();
+        assert_eq!(days.ends_with("2026-11-22"), is_affected, "{page}: {days}");
     }
 }
 
