@@ -59,7 +59,8 @@ pub(super) const ACTIONS: &[Action] = &[
     },
     Action {
         fields: &[FROM, TO],
-        effect: "Only the slave's reports are billed on these days. Do this if all of its usage has arrived.",
+        effect: "Only the slave's reports are billed on these days. Do this if all of its usage has arrived. To get the estimate \
+            back, you have to set it again.",
         also_needs: Some(Right::ManageTrust),
         body: |slave, fields| with_fields(fields, json!({"slaves": [slave], "drop_estimate": true})),
         ..on_entry(ActionId::DropEstimate, "Drop estimate", "Drop", "correctUsage")
