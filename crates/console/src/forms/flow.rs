@@ -77,7 +77,11 @@ impl Flow {
     /// Says on the input for the reason who will read it.
     pub(super) fn describe_reason(self, input: Input) -> Input {
         if self == Flow::Entry {
-            return Input { hint: "Everyone who can read the statement may see this reason.", is_required: true, ..input };
+            return Input {
+                hint: "Everyone who can read the statement may see this reason.",
+                is_required: true,
+                ..input
+            };
         }
         Input { hint: "Optional. The reason is stored in the journal.", ..input }
     }

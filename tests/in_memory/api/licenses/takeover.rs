@@ -239,3 +239,11 @@ async fn a_new_stack_takes_no_slaves_from_one_that_is_licensed_for_them() {
         assert_eq!(site.estate.get("pools").await["total"], 1);
     }
 }
+
+#[tokio::test]
+async fn a_waiting_license_that_is_removed_is_named_with_its_start() {
+    let (site, _) = Site::waiting(Redis, 30, "2027-01-15").await;
+    let larger = site.sign(Redis, &renewal(Redis, 40, "2027-01-15"));
+    let (_, body) = site.send("admin", "POST /api/v1/licenses?shows_replaced=true", &larger).await;
+    assert!(body["replaced"][0]["text"].as_str().unwrap().ends_with("was to start on 2027-01-15"), "{body}");
+}

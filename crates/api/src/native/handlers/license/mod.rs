@@ -29,6 +29,7 @@ use quartermaster_core::projection::stack::{self, StackView};
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_presentation::convert::{self, name_list};
 use quartermaster_replica::Reply;
+use quartermaster_system::zone::Zone;
 use quartermaster_types::text;
 
 use super::account::list_after;
@@ -300,7 +301,8 @@ fn replaced(call: &Call) -> Vec<schema::ReplacedLicense> {
         let text = if after.licensing.licenses.contains_key(&old.id) {
             format!("the distrusted copy of {}", name_and_id(old))
         } else if old.starts > before.now {
-            format!("{}, which was to start on {}", name_and_id(old), before.calendar.estimated_day_of(old.starts))
+            let day = Zone::named(&before.settings.zone).format(old.starts.into(), "%F");
+            format!("{}, which was to start on {day}", name_and_id(old))
         } else {
             name_and_id(old)
         };
