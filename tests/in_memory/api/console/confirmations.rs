@@ -17,6 +17,8 @@ enum Meanwhile {
     QuotaDrops,
     /// A slave that the pool's pattern matches reports for the first time.
     SlaveAppears,
+    /// Another job of Ann takes a seat, with a token for it.
+    JobGetsToken,
     /// Ann starts waiting for the type that is bound.
     JobQueues,
 }
@@ -52,6 +54,15 @@ impl Desk {
             Meanwhile::Usage => drop(self.api("POST", "usage", report("web-1")).await),
             Meanwhile::SlaveAppears => drop(self.api("POST", "usage", report("db-1")).await),
             Meanwhile::JobStarts => drop(self.api("DELETE", "sessions/1", Value::Null).await),
+            Meanwhile::JobGetsToken => {
+                for (user, id) in [("ann", 2), ("admin", 1)] {
+                    let (status, text) =
+                        self.cluster.ask_as(user, "DELETE", &format!("/api/v1/sessions/{id}"), "").await;
+                    assert_eq!(status, 204, "{text}");
+                }
+                let body = json!({"type": "review", "token": true}).to_string();
+                assert_eq!(self.cluster.ask_as("ann", "POST", "/api/v1/sessions", &body).await.0, 201);
+            }
             Meanwhile::JobQueues => self.queue("bound").await,
             Meanwhile::QuotaDrops => {
                 self.api("DELETE", &format!("licenses/{}", self.license_id("Other").await), Value::Null).await;
@@ -74,7 +85,7 @@ impl Desk {
 type Case = (&'static str, Vec<(&'static str, String)>, Option<Meanwhile>);
 
 fn cases() -> Vec<Case> {
-    use Meanwhile::{JobQueues, JobStarts, QuotaDrops, SlaveAppears};
+    use Meanwhile::{JobGetsToken, JobQueues, JobStarts, QuotaDrops, SlaveAppears};
     let typed = |name, text: &str| vec![(name, text.to_owned())];
     let license = |quota| typed("text", &signed(json!({"quota": quota, "seats": [{"type": "review", "count": 1}]})));
     vec![
@@ -93,7 +104,7 @@ fn cases() -> Vec<Case> {
         ("cancel-waiting?name=review", typed("user", "ann"), None),
         ("unbind-seats?name=bound", vec![], Some(JobQueues)),
         ("edit-user?name=ann", typed("disabled", "true"), Some(JobStarts)),
-        ("set-password?name=ann", vec![], Some(JobStarts)),
+        ("set-password?name=ann", vec![], Some(JobGetsToken)),
         ("delete-user?name=ann", vec![], Some(JobStarts)),
         ("edit-user-group?name=lab", typed("members", ""), None),
         ("delete-user-group?name=lab", vec![], None),

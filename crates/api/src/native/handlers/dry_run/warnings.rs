@@ -54,7 +54,10 @@ fn disabling(before: &State, after: &State, name: &str, caller: &str) -> Vec<Str
     let tokens = after.accounts.tokens.of_user(&name.into()).filter(|token| token.kind.is_api()).count();
     let tokens =
         (tokens > 0).then(|| format!("this change blocks {} of the user", counted(tokens as u64, "API token")));
-    own.into_iter().chain(tokens).collect()
+    // A seat without a token does not end at once, but its next heartbeat fails.
+    let seats = after.seats.sessions.values().filter(|session| session.user == name).count();
+    let seats = (seats > 0).then(|| format!("this change stops the heartbeats for {}", counted(seats as u64, "seat")));
+    own.into_iter().chain(tokens).chain(seats).collect()
 }
 
 /// Says which slaves would leave a pool, and where they would go.
