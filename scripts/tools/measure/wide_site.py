@@ -80,7 +80,9 @@ def add_current_state(client: Client, size: Size) -> None:
         "licenses": [],
         "meters": [{"name": "sim", "unit": "seats", "daily": False, "limit": jobs, "used": jobs}],
         "holders": {"interval_ms": 180_000, "hosts": {}},
-        "survey": {"holders": {"sim": [{"state": "checked_out", "name": f"desk-{number}", "seats": 1} for number in range(jobs)]}},
+        "survey": {
+            "holders": {"sim": [{"state": "checked_out", "name": f"desk-{number}", "seats": 1} for number in range(jobs)]}
+        },
     }
     client.call(204, "POST", "/api/v1/sources/eda/readings", reading)
 

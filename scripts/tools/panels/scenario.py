@@ -57,7 +57,9 @@ def use_bound_seats(client: Client, expires: str) -> None:
         "licenses": [grant | {"expires": expires}],
         "meters": [{"name": name, "unit": "seats", "daily": False, "limit": 10, "used": used} for name, used in desktops.items()],
         "holders": {"interval_ms": READING_INTERVAL_MS, "hosts": {}},
-        "survey": {"holders": {name: [{"state": "checked_out", "name": "desk", "seats": used}] for name, used in desktops.items()}},
+        "survey": {
+            "holders": {name: [{"state": "checked_out", "name": "desk", "seats": used}] for name, used in desktops.items()}
+        },
     }
     client.call(204, "POST", "/api/v1/sources/eda/readings", reading)
 
