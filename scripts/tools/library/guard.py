@@ -5,6 +5,7 @@ import os
 import re
 import signal
 import time
+from functools import partial
 from pathlib import Path
 
 from testkit.checks import expect, expect_equal, wait_until
@@ -20,6 +21,10 @@ def guards_of(program: Program) -> list[Path]:
             if file.read_bytes().endswith(f"\0quartermaster_seat\0{program.process.pid}\0".encode()):
                 guards.append(file.parent)
     return guards
+
+
+def has_no_guard(program: Program) -> bool:
+    return not guards_of(program)
 
 
 def test_one_call_of_two_leases_keeps_its_seat(customer: Customer) -> None:
@@ -50,7 +55,7 @@ def test_a_program_that_dies_frees_its_seats(customer: Customer) -> None:
         os.kill(int(guard.name), signal.SIGTERM)
         job.process.send_signal(number)
         customer.wait_for_states()
-        wait_until("the guard has exited", lambda job=job: not guards_of(job))
+        wait_until("the guard has exited", partial(has_no_guard, job))
 
 
 def test_a_solver_that_survives_its_program_keeps_the_seat(customer: Customer) -> None:
