@@ -12,9 +12,7 @@ runs:
         path: |
           ~/.cache/quartermaster
           /usr/local/cargo/registry
-          target/debug/.fingerprint
           target/debug/build
-          target/debug/deps
         key: ${{ inputs.cache }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'scripts/setup', 'crates/rocksdb/rocksdb.mk') }}
         restore-keys: ${{ inputs.cache }}-${{ runner.arch }}-
     # The scripts use micromamba to fetch Helm, Kubernetes and cargo-deny.
