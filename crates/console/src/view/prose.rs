@@ -101,7 +101,7 @@ impl Prose {
     }
 }
 
-fn leading_date(text: &str) -> Option<&str> {
+pub(super) fn leading_date(text: &str) -> Option<&str> {
     DATE_SHAPES.into_iter().find_map(|shape| {
         let date = text.get(..shape.len())?;
         date.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).eq(shape.chars()).then_some(date)
