@@ -19,6 +19,8 @@ BREAKS = [
     Break(r".*pool_over_quota\((corrected-withdrawn\): '<absent>'|\)\[0\]\.summarizes)", "for an overage until its day is final"),
     Break(r".*license-use.*\.licenses: ", "`license-use` lists only the one in force"),
     Break(r".*seat bind\.Options\.--spare\.default", "add `--spare 0`"),
+    Break(r".*statement.*format=csv.*\.slave: '' became", "Rows of kind `refused_usage` have a `slave`"),
+    Break(r".*usage/days.*pool=.*\.state", "refused usage of other pools and slaves"),
 ]
 
 
