@@ -1,6 +1,6 @@
 //! Records that an operator has accepted the loss of one slave, or another doubt about it (since rules version 18).
 //!
-//! Unlike the [settlement](super::settlement) of a pool, an *acceptance* is stored beside the entry that it covers. It can
+//! Unlike the [settlement] of a pool, an *acceptance* is stored beside the entry that it covers. It can
 //! therefore be listed with its reason, and be taken back. The command carries the entries that the operator has seen, so
 //! it covers none that appear later.
 
