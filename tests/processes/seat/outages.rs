@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quartermaster_testkit::{Process, Signal, require, wait_for_text};
+use quartermaster_testkit::{Process, Signal, require, wait_for, wait_for_text};
 use serde_json::json;
 
 use super::seat_run::{sessions, spawn_seat, wait_for_line, with_seats};
@@ -173,7 +173,12 @@ fn parents_do_not_notice_twenty_pauses() {
     let status = |pid: &str| fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is alive");
     let solver = status(&wait_for_line(&cluster, "script"));
     let parent = solver.lines().find_map(|line| line.strip_prefix("PPid:\t")).expect("a parent");
-    wait_for_text("ShdPnd:\t0000000000000000", || status(parent));
+    wait_for("script has taken its SIGCHLD", || {
+        let status = status(parent);
+        let pending = status.lines().find_map(|line| line.strip_prefix("ShdPnd:\t")).expect("a mask");
+        let sigchld = 1 << (Signal::CHILD.as_raw() - 1);
+        if u64::from_str_radix(pending, 16).expect("a number") & sigchld == 0 { Ok(()) } else { Err(status) }
+    });
 
     assert!(jobs.iter_mut().all(Process::is_running));
     fs::write(cluster.path("finish"), "").unwrap();
