@@ -200,10 +200,13 @@ fn a_new_key_gets_the_warnings_of_a_trusted_one() {
 fn simultaneous_confirmations_on_different_nodes_install_once() {
     let cluster = Cluster::start(3);
     let sessions = [0, 1, 2].map(|node| Session::new(&cluster, node, ADMIN));
-    let own = sessions[0].post(ISSUE, &[("quota", "7GB"), ("seats", "sim=4")], &[]);
-    let copies = sessions[0].upload(&[&volume(100), &redis()]);
+    let own = || sessions[0].post(ISSUE, &[("quota", "7GB"), ("seats", "sim=4")], &[]);
+    let copies = || sessions[0].upload(&[&volume(100), &redis()]);
 
-    for (preview, expected) in [(&own, (7, 1)), (&copies, (107, 2))] {
+    // The first installation changes what the second does, so each is previewed in its turn.
+    let cases: [(&dyn Fn() -> Screen, _); 2] = [(&own, (7, 1)), (&copies, (107, 2))];
+    for (preview, expected) in cases {
+        let preview = &preview();
         let barrier = &Barrier::new(sessions.len());
         thread::scope(|scope| {
             for session in &sessions {
