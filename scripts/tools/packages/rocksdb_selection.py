@@ -174,7 +174,7 @@ def check_prebuilt(project: Project) -> None:
 
 def check_unknown_system(project: Project) -> None:
     """Runs the build script directly, because cargo would need the standard library of the other system."""
-    script = next(project.root.glob("target/debug/build/provider-*/build-script-build"))
+    script = next(project.root.glob("target/debug/build/provider/*/out/build_script_build"))
     env = {"TARGET": "aarch64-apple-darwin", "ROCKSDB_LIB_DIR": "/nonexistent/see-crates-rocksdb"}
 
     result = run(script, env=env, check=False)
