@@ -305,7 +305,7 @@ def check_names(site: Site, text: str) -> None:
 
 def check_monitoring(site: Site, text: str) -> None:
     """Checks that the manual's cron jobs are silent unless something is wrong."""
-    down = f"{BALANCER_NAME} is not ready"
+    down = f"{BALANCER_NAME} does not reach all nodes"
     expiring = f"the certificate of {BALANCER_NAME} expires soon, or cannot be read"
     ca = site.company.certificate
 
