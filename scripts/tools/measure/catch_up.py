@@ -138,7 +138,7 @@ class Site:
             self.cut_power(follower, while_installing=False)
         self.catch_up(follower)
 
-        self.cluster.command("settings", "set", "--retention-days", MISSED_DAYS - 2)
+        self.cluster.command("settings", "set", "--retention-days", MISSED_DAYS - 2, "--yes")
         follower, missed = self.miss_days()
 
         def has_dropped(node: Member) -> bool:
