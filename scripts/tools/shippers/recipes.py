@@ -55,7 +55,7 @@ class SyslogNgStatistics(SyslogNg):
         url = stack.enter_context(mock_server(self.statistics)).url
         text = settings.read_text(encoding="utf-8").replace(f"http://127.0.0.1:{self.metrics_port}", url)
         text = text.replace("log_bytes_total", "syslogng_output_event_bytes_total")
-        text = text.replace('"team"', '"filename"\nmatch.filename = ["web", "shop"]')
+        text = text.replace('"team"', '"filename"\nmatch.filename = ["web", "shop", "first"]')
         settings.write_text(text, encoding="utf-8")
 
     def statistics(self, _: Request) -> Response:
@@ -65,7 +65,9 @@ class SyslogNgStatistics(SyslogNg):
 
     def start_all(self) -> None:
         super().start_all()
-        wait_until("the agent has a baseline", lambda: self.status()["counters"][0]["scraped"])
+        # Without a start time, an empty response is no baseline. Another team's line makes web and shop count from zero.
+        self.send("first", 1)
+        wait_until("the agent has a baseline", lambda: self.status()["counters"][0]["series"])
 
 
 KINDS = {
