@@ -376,6 +376,10 @@ def scenarios() -> Iterator[Scenario]:
     yield Scenario(
         "running: seat lost with a full pipe", f"{{ {script}; }} 2>&-" + status, release_seat, pipe, "short", expected=lost
     )
+    # If the first child got its signal before the script, the script would go on while the others get theirs.
+    script = """$RUN sh -c 'trap "echo saved; exit" TERM; sleep 600 & first=$!
+        for i in $(seq 200); do sleep 600 & done; echo "# job $$"; wait $first; echo "went on"'"""
+    yield Scenario("running: seat lost during wait", script + status, release_seat, pipe, "short", expected=["saved", *lost])
     yield Scenario(
         "suspended: Ctrl-Z and fg", 'set -m; $RUN work; echo "stopped $?"; read; fg >/dev/null', stop_and_continue, terminal
     )

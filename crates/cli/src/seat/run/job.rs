@@ -510,21 +510,25 @@ impl Job {
             .is_some_and(|Cancellation { signal, at }| signal == SIGTERM && at.elapsed() < MAX_NOTICE);
         let spared_program = self.members.program.filter(|_| was_forwarded);
 
+        // Parents get the signal first. A script that saw its child die would otherwise go on to its next command, or end
+        // without running its trap.
         let members = self.members.running();
-        for pid in processes::generations(&members).into_iter().rev().flatten() {
-            let process = &members[&pid];
-            if spared_group.is_none_or(|group| group.as_raw_pid() != process.group) && Some(pid) != spared_program {
+        let parents_first = processes::generations(&members).concat();
+        for &pid in &parents_first {
+            if spared_group.is_none_or(|group| group.as_raw_pid() != members[&pid].group) && Some(pid) != spared_program
+            {
                 processes::signal(pid, Signal::TERM);
             }
-            // A process that is suspended, as by Ctrl-Z, must be continued to handle the signal.
-            if process.is_stopped {
-                processes::signal(pid, Signal::CONT);
-            }
+        }
+
+        // A suspended process must be continued to handle the signal. As after a pause, children come first.
+        for &pid in parents_first.iter().rev().filter(|pid| members[pid].is_stopped) {
+            processes::signal(pid, Signal::CONT);
         }
     }
 
     fn kill(&self) {
-        for pid in self.members.running().into_keys() {
+        for pid in processes::generations(&self.members.running()).concat() {
             processes::signal(pid, Signal::KILL);
         }
         self.signal_own_group(Signal::KILL);
