@@ -119,8 +119,10 @@ fn contracts_table(contracts: &[ExpiringContract]) -> String {
 
 /// Returns one row for each thing that is lost when the license expires.
 pub(crate) fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
-    let next = license.next.as_ref().map(|next| format!(" (then {})", format_cell(&next.id, Kind::Short)));
-    let license_cells = [plain(license.name()) + &next.unwrap_or_default(), format_cell(license.expires, Kind::Time)];
+    // The licenses of one contract have the same name.
+    let short = |id: &str| format_cell(id, Kind::Short);
+    let ids = license.next.as_ref().map(|next| format!(" ({}, then {})", short(&license.id), short(&next.id)));
+    let license_cells = [plain(license.name()) + &ids.unwrap_or_default(), format_cell(license.expires, Kind::Time)];
     if license.losses.is_empty() {
         return vec![[&license_cells[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];
     }
@@ -174,4 +176,22 @@ fn seat_type_section(seats: &SeatDemand) -> String {
         hours_text(seats.waited_ms),
         grid(&["SEATS HELD", "HOURS", "COVERS"], rows.collect(), &[0, 1, 2]),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_license_that_gives_way_is_told_from_its_successor() {
+        let time = "2027-01-20T00:00:00.000Z";
+        let license = json!({
+            "id": "a".repeat(64), "label": "Search", "sources": [], "expires": time, "losses": [],
+            "next": {"id": "b".repeat(64), "from": time},
+        });
+        let rows = license_rows(&serde_json::from_value(license).unwrap());
+        assert_eq!(rows[0][0], "Search (aaaaaaaaaaaa, then bbbbbbbbbbbb)");
+    }
 }
