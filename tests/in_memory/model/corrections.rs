@@ -8,7 +8,7 @@ use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::BacklogReport;
-use quartermaster_testkit::{seeds, world};
+use quartermaster_testkit::{is_seed_count_chosen, seeds, world};
 use serde_json::{Value, json};
 
 use super::history::{Dice, SLAVES, change_pools, report_late};
@@ -23,7 +23,7 @@ use crate::api::fixture::BEGIN;
 const DAYS: usize = 42;
 const CASE_COUNT: usize = Case::Unknown as usize + 1;
 
-/// The situations that the histories must contain.
+/// The situations that the histories of the default seeds must contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Case {
     WithdrawnByCommand,
@@ -382,5 +382,5 @@ async fn corrections_agree_with_the_model() {
         cases.extend(run.cases);
     }
     assert!(failures.is_empty(), "{failures:#?}");
-    assert_eq!(cases.len(), CASE_COUNT, "{cases:?}");
+    assert!(cases.len() == CASE_COUNT || is_seed_count_chosen(), "{cases:?}");
 }
