@@ -22,11 +22,8 @@ from ._errors import log
 from ._session import Session
 
 PACKAGE = Path(__file__).absolute().parent
-# The first process exits at once, so that the guard is not the program's child, which `os.wait` would wait for.
 STARTER = """\
-import importlib, os, sys
-if os.fork():
-    os._exit(0)
+import importlib, sys
 sys.path.append(sys.argv[1])
 importlib.import_module(sys.argv[2] + "._guard_process").main(int(sys.argv[3]))
 """
@@ -48,7 +45,7 @@ def adopts_orphans() -> bool:
 
 
 def start() -> socket.socket | None:
-    """Start a guard if that is safe, and return the connection to it."""
+    """Start a guard if that is safe, wait until it has seen this program, and return the connection to it."""
     if sys.platform != "linux" or not is_real_interpreter() or adopts_orphans():
         return None
 

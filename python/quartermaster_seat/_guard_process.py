@@ -101,6 +101,12 @@ def main(pid: int) -> None:
     program = Process.find(pid)
     if not program:
         return
+    family = with_descendants({program})
+
+    # The program waits for this process, so it cannot begin its work and crash before the guard has seen it. The fork keeps
+    # the guard from being the program's child, which `os.wait` would wait for.
+    if os.fork():
+        os._exit(0)
 
     seats: dict[int, GuardedSeat] = {}
     disconnected = Event()
@@ -115,7 +121,6 @@ def main(pid: int) -> None:
 
     # The program's children may hold the connection open, so its end does not show that the program has died.
     connection = socket.socket(fileno=0)
-    family = {program}
     while program in (family := with_descendants(family)):
         if disconnected.is_set():
             time.sleep(EXIT_POLL_SECONDS)

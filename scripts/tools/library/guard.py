@@ -58,6 +58,25 @@ def test_a_program_that_dies_frees_its_seats(customer: Customer) -> None:
         wait_until("the guard has exited", partial(has_no_guard, job))
 
 
+def test_a_program_that_crashes_at_once_frees_its_seat(customer: Customer) -> None:
+    customer.license(lease=None)
+    job = customer.job(crashes=True).wait_for("entered")
+    expect_equal(job.process.wait(), -signal.SIGKILL, "the exit status")
+    customer.wait_for_states()
+
+
+def test_a_worker_that_survives_an_early_crash_keeps_the_seat(customer: Customer) -> None:
+    customer.license(lease=None)
+    job = customer.job(has_worker=True, crashes=True).wait_for("entered")
+    [worker] = map(int, re.findall(r"spawned (\d+)", job.output()))
+    try:
+        time.sleep(5)
+        customer.session()
+    finally:
+        os.kill(worker, signal.SIGKILL)
+    customer.wait_for_states()
+
+
 def test_a_solver_that_survives_its_program_keeps_the_seat(customer: Customer) -> None:
     customer.license(lease=None)
     job = customer.job().wait_for("entered").tell("spawn").wait_for("spawned")

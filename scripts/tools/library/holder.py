@@ -1,6 +1,8 @@
 """Holds a seat, and prints what happens. The first argument has the options of `Seat` as JSON.
 
 With the extra option `checks`, the program calls `check` instead of passing `on_lost`, and with `adopts`, it is a subreaper.
+With `has_worker`, it starts a process before it takes the seat, and with `crashes`, it dies as soon as it has the seat.
+
 The second argument names a file in which the test leaves commands. This runs on every Python that the library supports.
 """
 
@@ -43,6 +45,10 @@ def compute(seat: Seat, threads: int, steps: int, seconds: float) -> None:
     report("computed")
 
 
+def spawn() -> None:
+    report(f"spawned {subprocess.Popen(['sleep', '600']).pid}")
+
+
 def error_of_check(seat: Seat) -> str:
     try:
         seat.check()
@@ -81,7 +87,7 @@ def obey(seat: Seat, mailbox: Path, checks: bool) -> None:
             Seat(argument).__enter__()
             report("holding")
         if command == "spawn":
-            report(f"spawned {subprocess.Popen(['sleep', '600']).pid}")
+            spawn()
         if command == "fork":
             if os.fork() == 0:
                 # The child has no thread that could renew the seat, so it must not wait for one.
@@ -95,6 +101,9 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
     options = json.loads(sys.argv[1])
     checks = options.pop("checks", False)
+    crashes = options.pop("crashes", False)
+    if options.pop("has_worker", False):
+        spawn()
     if options.pop("adopts", False):
         ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     if "released" in options:
@@ -114,6 +123,8 @@ def main() -> None:
             assert handlers == [*map(signal.getsignal, signal.Signals)]
             os.chdir("/")
             report(f"entered {seat.owner} {sorted(seat.features)} {seat.expires}")
+            if crashes:
+                os.kill(os.getpid(), signal.SIGKILL)
             obey(seat, Path(sys.argv[2]), checks)
         assert error_of_check(seat) == "RuntimeError"
         report("result: left")
