@@ -19,6 +19,8 @@ pub enum Mismatch {
         "its reported usage differs from this cluster's, so it is from another cluster, or was made with --stack or --type"
     )]
     OtherUsage,
+    #[error("its rows have costs, but its total `cost_cents` is missing")]
+    MissingCost,
 }
 
 /// A figure when the statement was saved, and now.
@@ -93,6 +95,11 @@ pub fn compare(saved: &Statement, today: &Statement) -> Result<Changes, Mismatch
 
     let mut pairs = pair(saved, today);
     let mut notes = Vec::new();
+
+    // Without the total, today's rows have no costs, and the whole bill would appear as a credit.
+    if saved.cost_cents.is_none() && pairs.values().flat_map(|pair| &pair.then).any(|row| row.cost_cents.is_some()) {
+        return Err(Mismatch::MissingCost);
+    }
 
     // An owner sees neither a pool that has been deleted, nor one that belongs to somebody else, so its row is unknown.
     let is_unknown =

@@ -154,6 +154,17 @@ async fn a_file_of_version_0_13_works_unless_its_reported_usage_differs() {
 }
 
 #[tokio::test]
+async fn a_file_with_costs_must_have_their_total() {
+    let estate = site().await;
+    let without_cost = estate.ask(200, "GET statement?from=2027-01-01&to=2027-01-31", json!({})).await;
+    let without_cost: Statement = serde_json::from_value(without_cost).expect("a statement");
+    assert!(compare(&without_cost, &without_cost).is_ok());
+
+    let edited = Statement { cost_cents: None, ..statement(&estate, "admin", "").await };
+    assert_eq!(compare(&edited, &without_cost), Err(Mismatch::MissingCost));
+}
+
+#[tokio::test]
 async fn a_file_must_be_from_this_cluster_or_an_ancestor_and_its_days_must_be_kept() {
     let estate = site().await;
     let sent = statement(&estate, "admin", "").await;
