@@ -94,7 +94,8 @@ fn kill(members: &mut Members) {
     // processes that the killing turns into orphans are not.
     members.update(processes::list().as_ref(), Phase::Running);
     while !members.running().is_empty() {
-        for pid in members.running().into_keys() {
+        // A script that outlived its command for a moment would start the next one.
+        for pid in processes::generations(&members.running()).concat() {
             processes::signal(pid, Signal::KILL);
         }
         std::thread::sleep(POLL_INTERVAL);
