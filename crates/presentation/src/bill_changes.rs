@@ -19,8 +19,8 @@ pub enum Mismatch {
         "its reported usage differs from this cluster's, so it is from another cluster, or was made with --stack or --type"
     )]
     OtherUsage,
-    #[error("its rows have costs, but its total `cost_cents` is missing")]
-    MissingCost,
+    #[error("the costs of its rows do not add up to its `cost_cents`, so it was changed after it was saved")]
+    EditedCost,
 }
 
 /// A figure when the statement was saved, and now.
@@ -92,14 +92,10 @@ struct Pair<'a> {
 /// Fails if the differences would not be those of the saved bill.
 pub fn compare(saved: &Statement, today: &Statement) -> Result<Changes, Mismatch> {
     check_origin(saved, today)?;
+    check_cost(saved)?;
 
     let mut pairs = pair(saved, today);
     let mut notes = Vec::new();
-
-    // Without the total, today's rows have no costs, and the whole bill would appear as a credit.
-    if saved.cost_cents.is_none() && pairs.values().flat_map(|pair| &pair.then).any(|row| row.cost_cents.is_some()) {
-        return Err(Mismatch::MissingCost);
-    }
 
     // An owner sees neither a pool that has been deleted, nor one that belongs to somebody else, so its row is unknown.
     let is_unknown =
@@ -144,6 +140,20 @@ fn check_origin(saved: &Statement, today: &Statement) -> Result<(), Mismatch> {
         }
     }
     Ok(())
+}
+
+/// Checks that the saved rows split the saved total. Today's rows do, so the differences would otherwise not add up to zero.
+fn check_cost(saved: &Statement) -> Result<(), Mismatch> {
+    let total = saved.cost_cents.unwrap_or(0);
+    // An owner sees only a part of the cost, and a file of version 0.13 does not say whether it is an owner's.
+    let may_be_partial = saved.owned_only || saved.cluster_id.is_none();
+
+    let mut rows = rows(saved, |pool| subject_of(pool, saved));
+    rows.retain(|row| row.cost_cents.is_some());
+    // The groups and the users of a seat type each split the whole cost.
+    let lists = rows.chunk_by(|one, next| one.subject.kind == next.subject.kind);
+    let mut costs = lists.map(|list| sum(list, |row| row.cost_cents.unwrap_or(0)));
+    if costs.all(|cost| cost == total || (may_be_partial && cost < total)) { Ok(()) } else { Err(Mismatch::EditedCost) }
 }
 
 /// Checks a file of version 0.13, which says neither where nor how it was made, by the figures that never change.

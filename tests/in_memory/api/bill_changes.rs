@@ -154,14 +154,22 @@ async fn a_file_of_version_0_13_works_unless_its_reported_usage_differs() {
 }
 
 #[tokio::test]
-async fn a_file_with_costs_must_have_their_total() {
+async fn the_costs_in_a_file_must_add_up_to_its_total() {
     let estate = site().await;
     let without_cost = estate.ask(200, "GET statement?from=2027-01-01&to=2027-01-31", json!({})).await;
     let without_cost: Statement = serde_json::from_value(without_cost).expect("a statement");
     assert!(compare(&without_cost, &without_cost).is_ok());
 
     let edited = Statement { cost_cents: None, ..statement(&estate, "admin", "").await };
-    assert_eq!(compare(&edited, &without_cost), Err(Mismatch::MissingCost));
+    assert_eq!(compare(&edited, &without_cost), Err(Mismatch::EditedCost));
+
+    for options in ["", "&shared=web", "&by=index", "&type=cad"] {
+        let today = statement(&estate, "admin", options).await;
+        for total in [9_999, 10_001] {
+            let edited = Statement { cost_cents: Some(total), ..today.clone() };
+            assert_eq!(compare(&edited, &today), Err(Mismatch::EditedCost), "{total} with {options}");
+        }
+    }
 }
 
 #[tokio::test]
