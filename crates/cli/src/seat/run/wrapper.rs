@@ -94,7 +94,7 @@ fn kill(members: &mut Members) {
     // processes that the killing turns into orphans are not.
     members.update(processes::list().as_ref(), Phase::Running);
     while !members.running().is_empty() {
-        // A script that outlived its command for a moment would start the next one.
+        // Kill parents first, or a script could see its command end and start the next one.
         for pid in processes::generations(&members.running()).concat() {
             processes::signal(pid, Signal::KILL);
         }
