@@ -14,14 +14,7 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS = [
-    Break(r".*tracks_(agents|unmatched_watches)", "`tracks_agents` and `tracks_unmatched_watches`"),
-    Break(r".*pool_over_quota\((corrected-withdrawn\): '<absent>'|\)\[0\]\.summarizes)", "for an overage until its day is final"),
-    Break(r".*license-use.*\.licenses: ", "`license-use` lists only the one in force"),
-    Break(r".*seat bind\.Options\.--spare\.default", "add `--spare 0`"),
-    Break(r".*statement.*format=csv.*\.slave: '' became", "Rows of kind `refused_usage` have a `slave`"),
-    Break(r".*usage/days.*pool=.*\.state", "refused usage of other pools and slaves"),
-]
+BREAKS: list[Break] = []
 
 
 def find(difference: str) -> Break | None:

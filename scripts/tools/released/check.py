@@ -21,6 +21,7 @@ from testkit.process import Daemon, run
 from released import (
     breaks,
     exits,
+    learner,
     pair,
     rules_8,
     rules_9,
@@ -32,6 +33,7 @@ from released import (
     rules_15,
     rules_16,
     rules_17,
+    rules_18,
     surface,
     user_files,
 )
@@ -119,6 +121,9 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
         with TemporaryDirectory(prefix="quartermaster-released-") as folder:
             unpack(directory / "pair.tar.gz", Path(folder))
             pair.check(verdict.expect, binary, Path(folder), release)
+            if release >= (0, 14):
+                unpack(directory / "learner.tar.gz", Path(folder))
+                learner.check(verdict.expect, binary, Path(folder))
 
 
 def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
@@ -132,7 +137,9 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
             if finalize:
                 verdict.subject += "after finalizing: "
                 client.command(0, "cluster", "upgrade", "--finalize", "--yes")
-            # This comes first, because the other checks replace the vendors' licenses.
+            # These come first, because the other checks replace the vendors' licenses.
+            if release >= (0, 14):
+                rules_18.check(verdict.expect, client)
             if release >= (0, 13):
                 rules_17.check(verdict.expect, client)
             rules_8.check(verdict.expect, client)
@@ -152,6 +159,8 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 rules_15.check(verdict.expect, client)
             if release >= (0, 12):
                 rules_16.check(verdict.expect, client)
+            if release >= (0, 14):
+                rules_18.check_later(verdict.expect, client)
 
 
 def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:

@@ -18,6 +18,7 @@ from released import (
     former_id,
     history,
     identities,
+    learner,
     pair,
     prelude,
     questions,
@@ -31,11 +32,14 @@ from released import (
     rules_15,
     rules_16,
     rules_17,
+    rules_18,
     user_files,
 )
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
 """The start of the history. It is chosen to include the day that has only 23 hours in Europe/Berlin."""
+ADDITIONS = (rules_8, rules_9, rules_10, rules_11, rules_12, rules_13, rules_14, rules_15, rules_16, rules_17, rules_18)
+"""The modules that add to each day of the history."""
 NODE_FILES = ("node", "operator", "issuer", "licenses", "admin.password", "credentials.json", "signed", identities.FOLDER)
 SERVE = """\
 # Every setting that can stand beside the others; {home} is where the fixture was unpacked.
@@ -118,6 +122,8 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
         flags = ["--plain-peers", f"--backup-folder={home}/backups", f"--config={identities.configure(home)}"]
         pair.make(binary, home)
         pack(out / "pair.tar.gz", home, (pair.FOLDER,))
+        learner.make(binary, home)
+        pack(out / "learner.tar.gz", home, (learner.FOLDER,))
 
         node = Node(binary, home / "node", home / "node.log", clock, flags)
         client = Client(node, home)
@@ -158,7 +164,7 @@ def run_history(client: Client) -> list[questions.Question]:
             client.wait_for_field("/api/v1/cluster", "day", f"{day_start:%Y-%m-%d}")
             day(client)
             user_files.watch(client, number)
-            for rules in (rules_8, rules_9, rules_10, rules_11, rules_12, rules_13, rules_14, rules_15, rules_16, rules_17):
+            for rules in ADDITIONS:
                 rules.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
@@ -173,6 +179,7 @@ def run_history(client: Client) -> list[questions.Question]:
         requests += rules_15.finish(client)
         requests += rules_16.finish(client)
         requests += rules_17.finish(client)
+        requests += rules_18.finish(client)
         requests += rules_12.finish(client)
         requests += rules_11.finish(client)
         requests += rules_10.finish(client)

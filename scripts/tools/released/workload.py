@@ -13,6 +13,7 @@ from released import (
     gates,
     late_usage,
     levels,
+    reviewed_days,
     rules_9,
     rules_12,
     rules_13,
@@ -114,11 +115,13 @@ class Workload:
 
         self.correct_usage(client)
         self.move_usage(client)
+        self.settle_days(client)
+        self.renew_in_advance(client)
 
         # The latest release may still have the rules of the one before.
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 17:
-            self.settle_days(client)
-            self.renew_in_advance(client)
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 18:
+            self.review_days(client)
+            self.use_renewing_token(client)
         client.check()
 
         for node in self.cluster.members:
@@ -235,6 +238,28 @@ class Workload:
 
         pools = client.call(200, "GET", f"/api/v1/statement?from={day}&to={day}")["pools"]
         expect_equal([pool["used_bytes"] for pool in pools if pool["name"] == name], [500], "the bill of the estimated day")
+
+    def review_days(self, client: Client) -> None:
+        """Raises a new slave's yesterday, replaces a part of that, and then accepts, reopens and drops the rest."""
+        name = f"reviewed-{self.rounds}"
+        slave = f"{name}@relay"
+        day = yesterday(client)
+        gates.create_pool(client, 201, name)
+        client.report(slave, 1, 10, time=f"{day}T12:00:00Z")
+        correct(client, slave, day, set_bytes=500, index="main")
+        client.report(slave, 2, 200, time=f"{day}T12:00:00Z")
+
+        for decision in ("settle", "reopen"):
+            reviewed_days.decide(client, slave, day, day, decision)
+        correct(client, slave, day, drop_estimate=True)
+
+        pools = client.call(200, "GET", f"/api/v1/statement?from={day}&to={day}")["pools"]
+        expect_equal([pool["used_bytes"] for pool in pools if pool["name"] == name], [210], "the bill without its estimate")
+
+    def use_renewing_token(self, client: Client) -> None:
+        request = {"user": "nightly", "renewing": True, "restricted": True}
+        client.add_token("renewing", client.call(201, "POST", "/api/v1/tokens", request).get("token", ""))
+        client.call(200, "GET", "/api/v1/whoami", who="renewing")
 
     def renew_in_advance(self, client: Client) -> None:
         """Installs a license that begins in a later year than that of the previous round."""

@@ -12,7 +12,7 @@ use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15,
-    RULES_16, RULES_17,
+    RULES_16, RULES_17, RULES_18,
 };
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
@@ -129,6 +129,12 @@ async fn the_twelfth_releases_log_is_decided_again_record_by_record() {
 async fn the_thirteenth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("0.13", RULES_17, 1338, "1333bc3ab839db75968297bf8de44e3ea00a917cf84845e08e7ea3b318bd565a").await;
+}
+
+#[tokio::test]
+async fn the_fourteenth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("0.14", RULES_18, 1458, "8d4278b709673d3c865b2178b3846dc5fac9dbfc4df7d9b4f903cb8ae682ffa1").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.

@@ -1,4 +1,4 @@
-//! A program that uses `quartermaster::client` as version 0.13 offers it. It must keep compiling and working.
+//! A program that uses `quartermaster::client` as version 0.14 offers it. It must keep compiling and working.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -166,6 +166,9 @@ async fn accounts(client: &Client, admin: &str) -> Result {
     let token = client.create_token(&request).await?.facts;
     assert!(token.restricted && token.last_used.is_none());
     assert!(client.tokens().await?.iter().any(|listed| listed.id == token.id));
+
+    (request.renewing, request.ttl_ms) = (true, Some(2 * DAY_MS));
+    assert_eq!((token.renews_for_ms, client.create_token(&request).await?.facts.renews_for_ms), (None, Some(2 * DAY_MS)));
     Ok(client.revoke_token(token.id).await?)
 }
 
@@ -359,8 +362,12 @@ async fn corrections(client: &Client) -> Result {
     assert!(history.days.iter().any(|day| day.state == Some(DayState::Provisional) && day.reported_bytes.is_some()));
     assert!(history.unadjusted_days.is_empty());
 
-    correction.set_bytes = None;
-    correction.undo = true;
+    // A figure for today is no estimate.
+    (correction.set_bytes, correction.drop_estimate) = (None, true);
+    client.correct_usage(&correction).await?;
+    assert_eq!(client.pool(NAME).await?.adjusted_bytes, Some(50));
+
+    (correction.drop_estimate, correction.undo) = (false, true);
     client.send(Request::correct_usage(&correction)).await?;
     assert_eq!(client.pool(NAME).await?.adjusted_bytes, Some(170));
     Ok(())
@@ -404,10 +411,30 @@ async fn notices(client: &Client) -> Result {
     assert!(missing.cause().contains(LOG) && !missing.days().is_empty());
     let overlaps: &[types::PossibleOverlap] = &statement.possible_overlaps;
     assert!(overlaps.is_empty());
+    closing(client, &statement, missing).await?;
 
     report.notices[0].withdrawn = true;
     client.send(Request::report_notices(&report)).await?;
     assert!(client.renewals(Period::Between(missing.from, missing.to), 90).await?.missing_data.is_empty());
+    Ok(())
+}
+
+async fn closing(client: &Client, open: &types::Statement, missing: &types::MissingData) -> Result {
+    assert!(!open.is_final() && !open.not_final_because.is_empty() && open.cluster_id.is_some());
+    let estimates: &[types::OpenEstimate] = &open.open_estimates;
+    let mut steps = open.tasks.iter().flat_map(|task: &types::ClosingTask| &task.steps);
+    assert!(estimates.is_empty() && steps.any(|step: &types::ClosingStep| step.command == missing.settle_with));
+
+    let client = client.clone().with_reason("the disk was lost")?;
+    let mut decision = types::NewAdjustment::new(missing.from, None, 0);
+    (decision.slave, decision.settle) = (Some(SLAVE.to_owned()), Some(true));
+    client.adjust_usage(&decision).await?;
+    let statement = client.statement(Period::Preset(PeriodPreset::Recent), &StatementScope::All, None).await?;
+    let loss: &types::AcceptedLoss = statement.accepted_losses.first().ok_or("no accepted loss")?;
+    assert_eq!((loss.slave.as_str(), &loss.kind), (SLAVE, &types::LossKind::Unreadable));
+
+    (decision.settle, decision.reopen) = (None, true);
+    client.adjust_usage(&decision).await?;
     Ok(())
 }
 
@@ -541,6 +568,7 @@ async fn licenses(client: &Client) -> Result {
 
     let license = client.license(&stack.licenses[0]).await?;
     assert!(!license.unused && client.licenses().await?.iter().any(|listed| listed.id == license.id));
+    assert_eq!(license.superseded_by, None);
     assert!(!client.send(Request::license_text(&license.id)).await?.text().is_empty());
 
     let key = client.issuer_key(&license.key.ok_or("not signed")?).await?;
