@@ -11,7 +11,6 @@ use quartermaster_api::error::ApiError;
 use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::day::first_kept;
 use quartermaster_core::projection::slave;
@@ -75,10 +74,6 @@ impl Visit {
         };
         let age = if is_fresh { None } else { Some(view.age) };
         Ok(Visit { identity, clock, age, record: None, state: view.state, attention: None, api })
-    }
-
-    pub(super) fn rules(&self) -> Rules {
-        self.state.rules
     }
 
     pub(super) fn knows_slave(&self, id: &str) -> bool {

@@ -91,9 +91,8 @@ async fn a_loss_or_an_overlap_holds_final_and_a_doubt_does_not() {
             notify(&estate, kind, subject).await;
             assert_eq!(is_final(&estate).await, !holds, "{rules} {subject}");
 
-            let whose = if rules == NEWEST_RULES { "--slave web-1" } else { "--pool web" };
-            let command = format!("quartermaster usage adjust --day 2026-11-23 {whose} --add 0B --reason TEXT");
-            assert!(statement(&estate).await.to_string().contains(&command), "{rules} {subject}");
+            let command = "quartermaster usage adjust --day 2026-11-23 --slave web-1 --add 0B --reason TEXT";
+            assert!(statement(&estate).await.to_string().contains(command), "{rules} {subject}");
             assert_eq!(adjust_web(&estate, 0, json!({"settle": true})).await, 204);
             assert!(is_final(&estate).await && missing(&estate).await.is_empty(), "{rules} {subject}");
         }

@@ -168,7 +168,10 @@ async fn accounts(client: &Client, admin: &str) -> Result {
     assert!(client.tokens().await?.iter().any(|listed| listed.id == token.id));
 
     (request.renewing, request.ttl_ms) = (true, Some(2 * DAY_MS));
-    assert_eq!((token.renews_for_ms, client.create_token(&request).await?.facts.renews_for_ms), (None, Some(2 * DAY_MS)));
+    assert_eq!(
+        (token.renews_for_ms, client.create_token(&request).await?.facts.renews_for_ms),
+        (None, Some(2 * DAY_MS))
+    );
     Ok(client.revoke_token(token.id).await?)
 }
 

@@ -13,7 +13,6 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::succession::{covers, revises};
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
@@ -121,7 +120,7 @@ pub(super) fn licenses(
         }
 
         // Two licenses of one slot would replace each other on every run.
-        if let Some(slot) = exclusive_slot(&license, current.rules, now)
+        if let Some(slot) = exclusive_slot(&license, now)
             && let Some(other) = files_by_slot.insert(slot, file)
         {
             return Err(fault(
@@ -162,14 +161,11 @@ fn missing(mut listed: Vec<NewLicense>, current: &ClusterState, now: Moment) -> 
 }
 
 /// Returns a name that this license shares with all licenses that it would replace, if there can be any. That is a series,
-/// or a term of a product with a single license in force. Before rules 18, such a product has one license and one renewal.
-fn exclusive_slot(license: &License, rules: Rules, now: Moment) -> Option<String> {
+/// or a term of a product with a single license in force.
+fn exclusive_slot(license: &License, now: Moment) -> Option<String> {
     if let Some(format) = product_of(license) {
-        let (product, is_waiting) = (signing::format_name(format), license.starts > now);
-        if !rules.keeps_superseded_licenses() {
-            return Some(format!("{product} {is_waiting}"));
-        }
-        return is_waiting.then(|| format!("{product} {} {}", license.starts, license.expires));
+        let product = signing::format_name(format);
+        return (license.starts > now).then(|| format!("{product} {} {}", license.starts, license.expires));
     }
     license.terms.iter().find_map(|term| {
         let Term::Issue(issue) = term else { return None };

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quartermaster_client::types::{License, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
@@ -68,8 +67,7 @@ impl Import {
         let installed = client.licenses().await?;
 
         let mut skipped = Vec::new();
-        let plan =
-            Plan::new(&inputs, &installed, Moment(cluster.time.millis()), Rules::new(cluster.rules), &mut skipped);
+        let plan = Plan::new(&inputs, &installed, Moment(cluster.time.millis()), &mut skipped);
         let mut items: Vec<Item> = skipped.into_iter().map(skip).collect();
         let mut plan = plan?;
         plan.skip_refused(&refusals(&client, &plan).await?);

@@ -97,7 +97,7 @@ pub(super) const ACTIONS: &[Action] = &[
     },
     Action {
         fields: &[DAY_OF_RANGE, TO, POOL],
-        effect: "No amount changes. Until the upgrade is finalized, this accepts all entries of the pool on these days.",
+        effect: "No amount changes. This accepts all entries of the pool on these days.",
         body: |_, fields| with_fields(fields, json!({"bytes": 0, "settle": true})),
         ..on_entry(ActionId::AcceptPoolLosses, "Accept entries", "Accept", "adjustUsage")
     },

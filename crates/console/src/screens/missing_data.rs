@@ -22,8 +22,9 @@ pub(super) fn section(visit: &Visit, entries: &[MissingData], period: (Date, Dat
         let mut buttons = Vec::new();
         if entry.holds_final {
             buttons.extend(can_forget(visit, entry).then(|| forget(&entry.slave)).into_iter().flatten());
-            buttons
-                .extend(target.buttons(visit, &[repair(visit, entry.from, ActionId::CorrectDay), acceptance(visit)]));
+            buttons.extend(
+                target.buttons(visit, &[repair(visit, entry.from, ActionId::CorrectDay), ActionId::AcceptLoss]),
+            );
         }
 
         let days = Cell::text(entry.days()).note(if entry.holds_final { "Not final until settled" } else { "" });
@@ -42,7 +43,7 @@ pub(super) fn section(visit: &Visit, entries: &[MissingData], period: (Date, Dat
 pub(super) fn overlaps(visit: &Visit, overlaps: &[PossibleOverlap]) -> Option<Section> {
     let rows = overlaps.iter().take(MAX_ROWS).map(|one| {
         let target = Target::new(&one.slave, one.pool.as_deref(), (one.day, one.day));
-        let buttons = target.buttons(visit, &[repair(visit, one.day, ActionId::CorrectDay), acceptance(visit)]);
+        let buttons = target.buttons(visit, &[repair(visit, one.day, ActionId::CorrectDay), ActionId::AcceptLoss]);
         let (day, slave) = (Cell::text(one.day.to_string()), slave(visit, &one.slave, one.label.as_deref()));
         vec![day, slave, pool(one.pool.as_deref()), Cell::bytes(one.bytes), Cell::links(buttons)]
     });
@@ -54,7 +55,7 @@ pub(super) fn overlaps(visit: &Visit, overlaps: &[PossibleOverlap]) -> Option<Se
 pub(super) fn estimates(visit: &Visit, estimates: &[OpenEstimate]) -> Option<Section> {
     let rows = estimates.iter().take(MAX_ROWS).map(|one| {
         let target = Target::new(&one.slave, one.pool.as_deref(), (one.from, one.to));
-        let buttons = target.buttons(visit, &[ActionId::DropEstimate, acceptance(visit)]);
+        let buttons = target.buttons(visit, &[ActionId::DropEstimate, ActionId::AcceptLoss]);
         let (slave, days) = (slave(visit, &one.slave, one.label.as_deref()), Cell::text(range_text(one.from, one.to)));
         vec![slave, pool(one.pool.as_deref()), days, Cell::bytes(one.bytes), Cell::links(buttons)]
     });
@@ -83,7 +84,7 @@ pub(super) fn adjustment_buttons(visit: &Visit, one: &UsageAdjustment) -> Cell {
     let actions = match (one.late, one.settle_with.is_some(), &one.slave) {
         (false, _, Some(_)) => vec![ActionId::UndoCorrection],
         (false, _, None) => vec![ActionId::UndoAdjustment],
-        (true, true, Some(_)) => vec![repair(visit, one.day, ActionId::AddRefusedUsage), acceptance(visit)],
+        (true, true, Some(_)) => vec![repair(visit, one.day, ActionId::AddRefusedUsage), ActionId::AcceptLoss],
         (true, true, None) => vec![ActionId::AcceptPoolLosses],
         // Late usage that was counted consists of reports.
         (true, false, _) => Vec::new(),
@@ -95,10 +96,6 @@ pub(super) fn adjustment_buttons(visit: &Visit, one: &UsageAdjustment) -> Cell {
 /// Returns the action that changes a slave's day, for as long as the cluster keeps it.
 fn repair(visit: &Visit, day: Date, of_slave: ActionId) -> ActionId {
     if visit.keeps_slaves_on(day) { of_slave } else { ActionId::AdjustPool }
-}
-
-fn acceptance(visit: &Visit) -> ActionId {
-    if visit.rules().accepts_losses_of_slaves() { ActionId::AcceptLoss } else { ActionId::AcceptPoolLosses }
 }
 
 pub(super) fn tasks(tasks: &[ClosingTask]) -> Option<Section> {

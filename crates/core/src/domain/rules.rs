@@ -301,7 +301,6 @@ predicates! {
         /// A heartbeat does not shorten a lease that a running job has extended.
         keeps_leases_of_jobs,
     }
-    // The versions above have been released, so new predicates belong here.
     RULES_17 {
         /// A report is refused if it differs from the one that was counted under its number, or if its time is days
         /// ahead, unless an agent has sent it. Each epoch keeps the bytes of its highest number.
@@ -335,7 +334,6 @@ predicates! {
         /// An acceptance records which amounts were too small for the recent use.
         records_shortages,
     }
-
     RULES_18 {
         /// A closed day keeps the usage of all slaves by pool, unless there are too many in total.
         keeps_all_slaves_by_pool,
@@ -360,4 +358,5 @@ predicates! {
         /// A repeated request for a token moves its creation along with its expiry, so that its lifetime stays the same.
         keeps_lifetime_of_repeated_tokens,
     }
+    // The versions above have been released, so new predicates belong below, under `RULES_19`.
 }

@@ -57,11 +57,13 @@ pub const RULES_16: Rules = Rules::new(16);
 pub const RULES_17: Rules = Rules::new(17);
 /// The rules introduced in version 0.14.
 pub const RULES_18: Rules = Rules::new(18);
+/// The rules introduced in version 0.15.
+pub const RULES_19: Rules = Rules::new(19);
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: Rules = RULES_18;
+pub const NEWEST_RULES: Rules = RULES_19;
 /// The oldest rules under which a cluster serves clients' writes: those of the previous release. A cluster that is below
 /// them adopts them by itself. Older rules only decide the log entries that came before that.
-pub const OLDEST_SERVED_RULES: Rules = RULES_17;
+pub const OLDEST_SERVED_RULES: Rules = RULES_18;
 /// A cluster adopts a release's rules by itself once every member has run that release for this long.
 pub const FINALIZE_AFTER: Duration = Duration::from_secs(7 * 86_400);
 

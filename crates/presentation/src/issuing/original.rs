@@ -2,7 +2,6 @@
 
 use hex::FromHex as _;
 use quartermaster_core::domain::license::{Format, LicenseId};
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::{License, Term, Timestamp};
 
@@ -39,12 +38,11 @@ impl Original {
     }
 
     /// Returns true if both licenses have begun, or if both wait and this one would remove the other.
-    pub(super) fn is_concurrent_with(&self, other: &License, rules: Rules) -> bool {
+    pub(super) fn is_concurrent_with(&self, other: &License) -> bool {
         let own = &self.license;
-        let covers = own.starts <= other.starts && end_ms(other) <= end_ms(own);
         match [own, other].map(|license| license.starts.millis() <= self.now.0) {
             [true, true] => true,
-            [false, false] => covers || !rules.keeps_superseded_licenses(),
+            [false, false] => own.starts <= other.starts && end_ms(other) <= end_ms(own),
             _ => false,
         }
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::vendor::product;
@@ -41,7 +40,6 @@ pub struct Plan<'a> {
     unmatched: Vec<&'a License>,
     /// The formats for which an input lists all licenses of a server.
     listed_formats: Vec<&'static str>,
-    rules: Rules,
 }
 
 impl<'a> Step<'a> {
@@ -69,12 +67,12 @@ impl<'a> Step<'a> {
 
     /// Adds the installed licenses that a product's new license replaces, unless they outlast it. Returns an obstacle if it
     /// may belong to another server.
-    fn succeed(&mut self, installed: &[&'a License], choices: &Choices, rules: Rules) -> Option<Obstacle> {
+    fn succeed(&mut self, installed: &[&'a License], choices: &Choices) -> Option<Obstacle> {
         let (original, new) = (&self.original, self.new.as_ref()?);
         let mut ended = self.replaced.clone();
         for &old in installed.iter().filter(|old| old.format == new.format && old.superseded_by.is_none()) {
             let is_waiting = new.state == LicenseState::NotYetValid;
-            if original.is_concurrent_with(old, rules) || (!is_waiting && end_ms(old) <= end_ms(new)) {
+            if original.is_concurrent_with(old) || (!is_waiting && end_ms(old) <= end_ms(new)) {
                 self.replaced.push(old);
                 ended.push(old);
             } else if is_waiting && old.starts <= new.starts {
@@ -121,7 +119,6 @@ impl<'a> Plan<'a> {
         inputs: &[Input],
         installed: &'a [License],
         now: Moment,
-        rules: Rules,
         skipped: &mut Vec<Skipped>,
     ) -> Result<Plan<'a>, Obstacle> {
         let mut files = Vec::new();
@@ -132,7 +129,7 @@ impl<'a> Plan<'a> {
         }
 
         let step = |original| Step { original, copy: None, new: None, replaced: Vec::new(), outlasted_by: None };
-        let mut steps: Vec<Step<'a>> = distinct(files, installed, rules)?.into_iter().map(step).collect();
+        let mut steps: Vec<Step<'a>> = distinct(files, installed)?.into_iter().map(step).collect();
         let mut unmatched: Vec<&License> = installed.iter().filter(|license| license.key.is_some()).collect();
 
         // The surest matches come first, so that no original takes the copy of another. A license that has not begun
@@ -163,7 +160,7 @@ impl<'a> Plan<'a> {
                 step.new = Some(new);
             }
         }
-        Ok(Plan { steps, unmatched, listed_formats, rules })
+        Ok(Plan { steps, unmatched, listed_formats })
     }
 
     pub fn changes(&self) -> impl Iterator<Item = &Step<'a>> {
@@ -234,7 +231,7 @@ impl<'a> Plan<'a> {
         let mut obstacles = Vec::new();
         for step in &mut self.steps {
             if step.original.is_exclusive() {
-                obstacles.extend(step.succeed(&self.unmatched, choices, self.rules));
+                obstacles.extend(step.succeed(&self.unmatched, choices));
             } else if let Some(new) = &step.new {
                 step.outlasted_by =
                     step.copy.filter(|copy| !choices.instead_of.contains(&copy.id) && outlasts(copy, new));
@@ -280,7 +277,7 @@ impl<'a> Plan<'a> {
 }
 
 /// Combines the originals that several inputs describe. The entries of one list are different licenses.
-fn distinct(files: Vec<Vec<Original>>, installed: &[License], rules: Rules) -> Result<Vec<Original>, Obstacle> {
+fn distinct(files: Vec<Vec<Original>>, installed: &[License]) -> Result<Vec<Original>, Obstacle> {
     let mut all: Vec<Original> = Vec::new();
     for originals in files {
         let mut earlier: BTreeSet<usize> = (0..all.len()).collect();
@@ -294,7 +291,7 @@ fn distinct(files: Vec<Vec<Original>>, installed: &[License], rules: Rules) -> R
                 earlier.remove(&index);
                 all[index] = original;
             } else {
-                check_consistent(&original, &all, &earlier, rules)?;
+                check_consistent(&original, &all, &earlier)?;
                 if all.iter().all(|other| other.license.id != original.license.id) {
                     all.push(original);
                 }
@@ -318,19 +315,12 @@ fn repeats(one: &Original, other: &Original) -> bool {
         && one.agrees_with(license)
 }
 
-fn check_consistent(
-    original: &Original,
-    all: &[Original],
-    earlier: &BTreeSet<usize>,
-    rules: Rules,
-) -> Result<(), Obstacle> {
+fn check_consistent(original: &Original, all: &[Original], earlier: &BTreeSet<usize>) -> Result<(), Obstacle> {
     let format = original.terms.format;
     for (index, other) in all.iter().enumerate().filter(|(_, other)| other.terms.format == format) {
         let both = || format!("{} and {}", other.describe(), original.describe());
         if original.is_exclusive() {
-            if !original.is_concurrent_with(&other.license, rules)
-                && !other.is_concurrent_with(&original.license, rules)
-            {
+            if !original.is_concurrent_with(&other.license) && !other.is_concurrent_with(&original.license) {
                 continue;
             }
             let message = format!("a cluster holds one {} license, but {} are two", product(format), both());

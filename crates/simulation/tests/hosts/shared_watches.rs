@@ -35,8 +35,7 @@ fn an_overlap_is_listed_although_the_host_name_or_another_watch_has_changed() {
 
             site.lose_state();
             site.run_as(host, watches);
-            let listed = Vec::from_iter((rules == NEWEST_RULES).then_some(700));
-            assert_eq!((site.total(), site.overlaps()), (1_400, listed), "{rules}: {host}, {watches:?}");
+            assert_eq!((site.total(), site.overlaps()), (1_400, vec![700]), "{rules}: {host}, {watches:?}");
         }
     }
 }
@@ -73,7 +72,7 @@ fn containers_of_one_image_overlap_only_if_they_have_the_same_volume() {
                 fs::rename(site.path("other"), site.path("logs/app")).unwrap();
             }
             site.run_as("pod-2", &["logs/*/*.log"]);
-            let listed = Vec::from_iter((rules == NEWEST_RULES && !has_own_volume).then_some(700));
+            let listed = Vec::from_iter((!has_own_volume).then_some(700));
             assert_eq!((site.total(), site.overlaps()), (1_400, listed), "{rules}, {has_own_volume}");
         }
     }

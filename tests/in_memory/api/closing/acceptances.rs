@@ -1,6 +1,6 @@
 //! Accepting the loss of one slave, and taking that back.
 
-use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use serde_json::json;
 
 use super::*;
@@ -111,14 +111,4 @@ async fn a_request_that_cannot_be_meant_is_refused() {
         body["day"] = date(2).into();
         assert_eq!(adjust(&estate, "admin", body).await, 400, "{fields}");
     }
-}
-
-#[tokio::test]
-async fn until_the_upgrade_is_finalized_the_statement_names_the_form_for_the_pool() {
-    let estate = site(OLDEST_SERVED_RULES, &[("web-1", 15)]).await;
-    notify(&estate, "web-1", "gap", "a.log", (2, 2)).await;
-    let found = statement(&estate).await;
-    assert_eq!(commands(&found).last(), Some(&"usage adjust --day 2026-11-24 --pool web --add 0B --reason TEXT"));
-    assert!(found["tasks"].to_string().contains("with all other entries of the pool"), "{found}");
-    assert_eq!([accept(&estate, "web-1", (2, 2)).await, reopen(&estate, "web-1", (2, 2)).await], [409, 409]);
 }

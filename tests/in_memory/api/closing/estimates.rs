@@ -1,6 +1,6 @@
 //! A figure that raises a past day gives way to later reports, and its rest needs a decision.
 
-use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_17};
 use serde_json::json;
 
 use super::*;
@@ -120,7 +120,7 @@ async fn a_raised_figure_keeps_a_warning_however_much_of_it_is_replaced() {
 
 #[tokio::test]
 async fn figures_from_before_the_upgrade_behave_as_they_did() {
-    let estate = estimated(OLDEST_SERVED_RULES).await;
+    let estate = estimated(RULES_17).await;
     deliver(&estate, "web-1", 7, 30).await;
     assert_eq!(bill(&estate).await, (220, true));
     assert_eq!(change(&estate, "web-1", (7, 9), "drop_estimate", json!(true)).await, 409);

@@ -1,6 +1,6 @@
 //! The reasons and the commands that a statement names, and what happens to silent slaves.
 
-use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
+use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES, RULES_17};
 use serde_json::json;
 
 use super::*;
@@ -95,7 +95,7 @@ async fn a_script_is_not_forgotten_until_its_missed_nights_are_reported() {
 #[tokio::test]
 async fn the_teams_of_a_dead_shipper_end_as_closed_lines() {
     for (rules, is_ephemeral, is_closed) in
-        [(NEWEST_RULES, false, true), (NEWEST_RULES, true, false), (OLDEST_SERVED_RULES, false, false)]
+        [(NEWEST_RULES, false, true), (NEWEST_RULES, true, false), (RULES_17, false, false)]
     {
         for is_forgotten in [true, false] {
             let estate = Estate::under(rules);
@@ -136,8 +136,8 @@ async fn a_verdict_does_not_add_up_hosts_that_never_ran_together() {
 }
 
 #[tokio::test]
-async fn a_small_host_can_be_moved_beside_100_larger_ones_once_the_upgrade_is_finalized() {
-    for (rules, status) in [(OLDEST_SERVED_RULES, 400), (NEWEST_RULES, 200)] {
+async fn a_small_host_can_be_moved_beside_100_larger_ones_since_rules_18() {
+    for (rules, status) in [(RULES_17, 400), (NEWEST_RULES, 200)] {
         let estate = site(rules, &[]).await;
         let report = |number| json!({"slave": format!("web-{number}"), "sequence": 1, "rows": [{"bytes": 2}]});
         estate.ask(200, "POST usage", json!({"reports": Vec::from_iter((0..100).map(report))})).await;

@@ -83,21 +83,16 @@ pub(in crate::native) fn refused_usage<'a>(
             late: true,
             slave: (bytes > 0).then(|| slave.to_string()),
             label: own_label(state, slave),
-            settle_with: Some(settle_command(state, slave, pool, Days::only(day))),
+            settle_with: Some(settle_command(slave, Days::only(day))),
             ..change(&Target { day, pool, index: None }, name_of(state, pool), bytes, &reason)
         }
     });
     rows.collect()
 }
 
-/// Returns the command that accepts some days of a slave. Until the upgrade is finalized, it settles the whole pool.
-pub(in crate::native) fn settle_command(state: &State, slave: &str, pool: Option<PoolUid>, days: Days) -> String {
-    let whose = if state.rules.accepts_losses_of_slaves() {
-        option("--slave", slave)
-    } else {
-        pool_option(name_of(state, pool).as_deref())
-    };
-    adjust_command(days, &whose, "--add 0B")
+/// Returns the command that accepts some days of a slave.
+pub(in crate::native) fn settle_command(slave: &str, days: Days) -> String {
+    adjust_command(days, &option("--slave", slave), "--add 0B")
 }
 
 /// Returns a `usage adjust` command. `whose` and `change` are its options.

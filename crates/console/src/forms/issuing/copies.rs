@@ -1,6 +1,5 @@
 //! Plans the copies of vendors' licenses, and turns the plan's open decisions into questions.
 
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::{
     Choices, Input, Inquiry, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, name_and_id, short_id,
@@ -40,7 +39,6 @@ pub(super) struct Import {
     pub(super) inputs: Vec<Input>,
     pub(super) installed: Vec<License>,
     pub(super) now: Timestamp,
-    pub(super) rules: Rules,
     /// The id of the license that the form itself renews, or replaces.
     pub(super) renewed: Option<String>,
     pub(super) replaced: Option<String>,
@@ -48,7 +46,7 @@ pub(super) struct Import {
 
 impl Import {
     fn plan(&self, skipped: &mut Vec<Skipped>) -> Result<Plan<'_>> {
-        Ok(Plan::new(&self.inputs, &self.installed, Moment(self.now.millis()), self.rules, skipped)?)
+        Ok(Plan::new(&self.inputs, &self.installed, Moment(self.now.millis()), skipped)?)
     }
 
     pub(super) fn inquiries(&self) -> Result<Vec<Inquiry>> {

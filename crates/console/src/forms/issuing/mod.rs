@@ -50,7 +50,7 @@ async fn propose(visit: &Visit, action: &Action, purpose: Purpose, values: &mut 
         let renewed = (purpose == Purpose::Renew).then(|| visit.param("name").to_owned());
         let replaced = (purpose == Purpose::Replace).then(|| visit.param("name").to_owned());
         let answers = values.clone();
-        let import = copies::Import { inputs, installed, now, rules: visit.rules(), renewed, replaced };
+        let import = copies::Import { inputs, installed, now, renewed, replaced };
         let (inquiries, import) = blocking(move || Ok((import.inquiries()?, import))).await?;
 
         let mut refusals = Refusals::default();

@@ -97,7 +97,7 @@ fn settle_with(state: &State, shortfall: &Shortfall<'_>) -> Option<String> {
         {
             with_name("quartermaster slave forget", slave, "")
         }
-        _ => settle_command(state, slave, shortfall.pool(state), shortfall.days),
+        _ => settle_command(slave, shortfall.days),
     })
 }
 

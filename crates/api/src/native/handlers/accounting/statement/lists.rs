@@ -26,7 +26,7 @@ pub(super) fn add_entries(statement: &mut Statement, state: &State, entries: &[E
                 pool: name_of(state, pool),
                 day: days.from.into(),
                 bytes,
-                settle_with: Some(settle_command(state, slave, pool, days)),
+                settle_with: Some(settle_command(slave, days)),
                 label: own_label(state, slave),
             }),
             EntryKind::Estimate { bytes } => statement.open_estimates.push(OpenEstimate {
@@ -37,7 +37,7 @@ pub(super) fn add_entries(statement: &mut Statement, state: &State, entries: &[E
                 to: days.to.into(),
                 bytes,
                 drop_with: drop_command(slave, days),
-                settle_with: settle_command(state, slave, pool, days),
+                settle_with: settle_command(slave, days),
             }),
             // These are listed with the adjustments.
             EntryKind::Refusal(_) => {}

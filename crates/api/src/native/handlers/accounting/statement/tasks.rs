@@ -89,7 +89,7 @@ fn runs(entries: Vec<Entry<'_>>) -> Vec<Entry<'_>> {
 }
 
 fn of_entry(state: &State, entry: &Entry<'_>) -> (String, Vec<Step>) {
-    let Entry { slave, pool, days, kind, .. } = *entry;
+    let Entry { slave, days, kind, .. } = *entry;
     let (name, dates) = (label(state, slave), range_text(days.from.into(), days.to.into()));
     let (problem, mut steps) = match kind {
         EntryKind::Missing(shortfall) => {
@@ -115,13 +115,8 @@ fn of_entry(state: &State, entry: &Entry<'_>) -> (String, Vec<Step>) {
         }
     };
 
-    steps.push(step(&format!("Or accept it{}.", reach(state)), settle_command(state, slave, pool, days), ADJUST));
+    steps.push(step("Or accept it.", settle_command(slave, days), ADJUST));
     (problem, steps)
-}
-
-/// Says what an acceptance covers besides its entry.
-fn reach(state: &State) -> &'static str {
-    if state.rules.accepts_losses_of_slaves() { "" } else { ", with all other entries of the pool on those days" }
 }
 
 fn repair_loss(state: &State, entry: &Entry<'_>, shortfall: &Shortfall<'_>) -> Vec<Step> {
@@ -190,8 +185,7 @@ fn of_silence(state: &State, entries: &[Entry<'_>]) -> Option<(String, Vec<Step>
     let slaves: BTreeSet<&str> = entries.iter().map(|entry| entry.slave).collect();
     let forget = format!("quartermaster {}", forget_command(slaves.iter().copied().take(MAX_FORGOTTEN)));
 
-    let whose = if state.rules.accepts_losses_of_slaves() { "--slave SLAVE" } else { "--pool POOL" };
-    let accept = format!("If you cannot wait for a host that will return, accept its days{}.", reach(state));
+    let accept = adjust_command(days, "--slave SLAVE", "--add 0B");
     let steps = vec![
         advice("Look at each host. If its agent starts again, it delivers what it has measured."),
         step(
@@ -199,7 +193,7 @@ fn of_silence(state: &State, entries: &[Entry<'_>]) -> Option<(String, Vec<Step>
             forget,
             &[Right::EditPools],
         ),
-        step(&accept, adjust_command(days, whose, "--add 0B"), ADJUST),
+        step("If you cannot wait for a host that will return, accept its days.", accept, ADJUST),
     ];
     Some((format!("Reports of {named} have stopped."), steps))
 }
