@@ -80,15 +80,15 @@ def keep_jobs_pending(seat_type: str) -> None:
 def available_seats(seats: dict[str, Any], reservations: list[str]) -> int:
     """Returns the number of seats that new jobs would get at once. It is negative if jobs must end first to cover a shortage."""
     ours: int = sum(max(entry["seats"] - entry["used"], 0) for entry in seats["reservations"] if entry["for"] in reservations)
-    if seats.get("available"):
+    if seats["available"]:
         return int(seats["available"]) + ours
 
-    # The field `available` stops at 0, which hides the size of a shortage. Nodes before 0.6 do not send it.
+    # The field `available` stops at 0, which hides the size of a shortage.
     free: int = seats["count"] - seats["used"]
     if binding := seats.get("binding"):
         free -= binding["outside"] + binding["spare"] + binding.get("withheld", 0)
 
-    available: int = min(free - seats["kept"], seats.get("available", free)) + ours
+    available: int = min(free - seats["kept"], 0) + ours
     if seats["waiting"]:
         # A new job passes waiting clients only to take seats that are reserved for it.
         available = min(available, 0) - seats["waiting"]

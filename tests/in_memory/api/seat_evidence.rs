@@ -57,7 +57,7 @@ async fn finish(estate: &Estate, seat: &Value, ending: Option<&str>) {
     give_back(estate, seat, ending.map(|ending| ("quartermaster-job", ending)).as_slice()).await;
 }
 
-/// Returns a seat as `seat run` does before its job has started.
+/// Returns a seat as `seat run` does before its job has started. Remove in 0.16: `refused`, which only 0.14 adds.
 async fn return_unused(estate: &Estate, seat: &Value) {
     give_back(estate, seat, &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")]).await;
 }

@@ -280,9 +280,8 @@ impl Lease {
             None => &[],
             Some(JobEnd::Succeeded) => &[("quartermaster-job", "succeeded")],
             Some(JobEnd::Refused) => &[("quartermaster-job", "refused")],
-            // The job never started, and should keep its place in the queue. Older clusters ignore `unused`, but keep
-            // the place of a `refused` job, so both headers are sent.
-            Some(JobEnd::Unused) => &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")],
+            // The job never started, and should keep its place in the queue.
+            Some(JobEnd::Unused) => &[("quartermaster-seat", "unused")],
         };
         // All retries share one idempotency key. A job that keeps its place gets the same session id again, so a
         // delayed attempt could otherwise end its next session.

@@ -202,8 +202,8 @@ pub struct Seat {
     /// started yet may be refused. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overcommitted: bool,
-    /// True for a queue entry if its client can return other seats as unused while it waits, and keep its places in their
-    /// queues. Absent otherwise.
+    /// True for every queue entry: its client can return other seats as unused while it waits, and keep its places in
+    /// their queues. Deprecated, and removed in 0.16.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_places: bool,
     /// For a queue entry, why it has not started.

@@ -52,6 +52,6 @@ pub struct SeatBinding {
 pub struct SourceHolders {
     /// The time until the next reading, in milliseconds. A reading is stale after three intervals.
     pub interval_ms: u64,
-    /// Ignored. Agents before 0.14 repeat the hosts of the survey here.
+    /// Ignored, so it should be empty.
     pub hosts: BTreeMap<String, BTreeMap<String, u64>>,
 }

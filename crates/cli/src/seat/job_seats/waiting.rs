@@ -28,7 +28,7 @@ pub(super) enum Status {
     Asking,
     /// It gets the next seat that becomes free.
     Next,
-    /// A free seat would not start it. It waits at this position, in a cluster that keeps the places of unused seats.
+    /// A free seat would not start it. It waits at this position.
     Queued(u64),
     /// It waits for a limit, or for the cluster itself.
     Delayed,
@@ -39,7 +39,7 @@ pub(super) enum Status {
 impl Status {
     /// Returns the status of a request that has to wait, with or without a queue entry.
     pub(super) fn waiting_as(entry: Option<&Seat>) -> Status {
-        let Some(&Seat { position: Some(position), keeps_places: true, reason, .. }) = entry else {
+        let Some(&Seat { position: Some(position), reason, .. }) = entry else {
             return Status::Delayed;
         };
 
@@ -136,7 +136,7 @@ mod tests {
         ] {
             let entry = serde_json::json!({
                 "seat": 7, "state": "waiting", "type": "vip", "user": "ann", "address": "", "client": "", "workers": 0,
-                "since": "2027-03-01T09:00:00Z", "keeps_places": true, "position": position, "reason": reason,
+                "since": "2027-03-01T09:00:00Z", "position": position, "reason": reason,
             });
             assert_eq!(Status::waiting_as(Some(&serde_json::from_value(entry).unwrap())), expected, "{reason:?}");
         }

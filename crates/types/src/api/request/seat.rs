@@ -137,8 +137,8 @@ impl NewSeatBinding {
 /// accepted, but has no effect.
 ///
 /// If the job has not started and will ask again, return the seat with the header `Quartermaster-Seat: unused`. The job
-/// then keeps its place for a day, and no seats are withheld. The cluster supports this if its queue entries have
-/// `keeps_places`. When a queue entry is returned, the header only prevents a true denial.
+/// then keeps its place for a day, and no seats are withheld. When a queue entry is returned, the header only prevents
+/// a true denial.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

@@ -50,6 +50,7 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     let never_started = says_job_never_started(&call.head)?;
 
     let state = &call.view().state;
+    // A job that never started cannot have been refused, although the clients of 0.14 send both headers.
     let ending = if never_started {
         Some(Ending::Unused)
     } else if state.seats.evidence.sessions.contains_key(&id) {
@@ -61,7 +62,7 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     end(call, id, SeatCommand::Return { id, ending }, b"").await
 }
 
-/// Returns how the job ended. This is a header, because older nodes must ignore it.
+/// Returns how the job ended.
 fn reported_ending(head: &Head) -> Result<Option<Ending>> {
     match head.header("quartermaster-job") {
         None => Ok(None),
@@ -74,8 +75,7 @@ fn reported_ending(head: &Head) -> Result<Option<Ending>> {
     }
 }
 
-/// Returns true if the job never started, because it must wait for a seat of another type. This has a header of its
-/// own, because older nodes reject a job result that they do not know.
+/// Returns true if the job never started, because it must wait for a seat of another type.
 fn says_job_never_started(head: &Head) -> Result<bool> {
     match head.header("quartermaster-seat") {
         None => Ok(false),
@@ -146,7 +146,8 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             stale_source: stale_source(state, &entry.seat_type),
             bound: false,
             overcommitted: false,
-            keeps_places: state.rules.keeps_places_of_unused_seats(),
+            // Remove in 0.16: only `seat run` of 0.14 reads this.
+            keeps_places: true,
             reason: Some(shown_reason(state, &entry.seat_type, reason)),
             limit_of: if let WaitReason::Limit(limiter) = reason { Some(limiter.to_string()) } else { None },
         },
@@ -333,7 +334,7 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
 }
 
 /// Returns true if the client asks for a shorter lease than usual, so that its seat is freed sooner if it crashes. Only
-/// bound types grant one. This is a header, because older nodes must ignore it.
+/// bound types grant one.
 fn wants_short_lease(head: &Head) -> Result<bool> {
     match head.header("quartermaster-lease") {
         None => Ok(false),
