@@ -57,10 +57,7 @@ impl Meter {
             return Ok(());
         }
 
-        // Older agents cannot read steps about counters. Rewriting the spool drops those of the removed counters, so
-        // that removing all counters makes a downgrade possible.
-        let written = self.spool.commit(steps).and_then(|()| self.spool.rewrite());
-        written.map_err(|error| AgentError::new(format!("cannot write to the spool: {error}")))
+        self.spool.commit(steps).map_err(|error| AgentError::new(format!("cannot write to the spool: {error}")))
     }
 
     /// Counts a scrape that started at `began`. Returns a problem to show in the counter's status, or `None` if there

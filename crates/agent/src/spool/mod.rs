@@ -43,9 +43,9 @@ const SLAVE: &str = "slave";
 /// The file that an agent locks while it uses the directory.
 const LOCK: &str = "lock";
 /// The format number of a frame's body.
-const FORMAT: u8 = 1;
-/// The highest format number; see [`Step::format`].
-const NEWEST_FORMAT: u8 = 5;
+const FORMAT: u8 = 5;
+/// Earlier releases gave a frame the lowest number that covered its steps. The layout is the same for all numbers.
+const OLDEST_FORMAT: u8 = 1;
 /// The file is compacted when it is larger than twice the state plus this many bytes.
 const GROWTH: u64 = 1 << 20;
 /// Compaction is skipped while more than this is pending, because the single resulting frame would be too large to
@@ -223,8 +223,7 @@ impl Spool {
         self.replace_file(&encode_state(&self.state))
     }
 
-    /// Continues under another slave id; see [`AgentState::change_slave`]. The file is rewritten, because older versions
-    /// could not read a new kind of step.
+    /// Continues under another slave id; see [`AgentState::change_slave`]. No step does that, so the file is rewritten.
     pub(crate) fn change_slave(&mut self, slave: &str) -> io::Result<()> {
         if self.state.pending_weight() > MAX_FRAME_WEIGHT {
             return Err(io::Error::other("too many reports are pending; keep the old id until they have been sent"));
@@ -345,11 +344,7 @@ fn encode_state(state: &AgentState) -> Vec<u8> {
 }
 
 fn frame(frame: &Frame) -> Vec<u8> {
-    let format = match frame {
-        Frame::Steps(steps) => steps.iter().map(Step::format).max().unwrap_or(FORMAT),
-        Frame::Whole(_) => FORMAT,
-    };
-    frames::frame(format, frame)
+    frames::frame(FORMAT, frame)
 }
 
 /// Reads all frames. An unknown format number is an error, not damage: a newer agent wrote the file.
@@ -358,7 +353,7 @@ fn read(bytes: &[u8]) -> Result<SpoolContent, AgentError> {
     let mut state_and_base: Option<(Box<AgentState>, u64)> = None;
     while let Some(body) = frames::body(bytes, offset) {
         // Accept every known format. For any other number, the decoder reports that another version wrote the frame.
-        let format = body.first().map_or(FORMAT, |format| (*format).clamp(FORMAT, NEWEST_FORMAT));
+        let format = body.first().map_or(FORMAT, |format| (*format).clamp(OLDEST_FORMAT, FORMAT));
         let frame = match codec::decode(format, body) {
             Ok(frame) => frame,
             Err(error @ codec::Malformed::Format { .. }) => {

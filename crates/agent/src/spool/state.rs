@@ -243,29 +243,6 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// Returns the format number of a frame with this step: N if version 0.N introduced the step. An older version then
-    /// rejects the spool instead of treating it as damaged.
-    pub(crate) const fn format(&self) -> u8 {
-        match self {
-            Step::Tracked(..)
-            | Step::Forgotten(_)
-            | Step::Begun(_)
-            | Step::Measured { .. }
-            | Step::Sealed { .. }
-            | Step::Counted { .. }
-            | Step::SetAside { .. } => 1,
-            Step::Sent(_)
-            | Step::Renumbered { .. }
-            | Step::For { .. }
-            | Step::Other(_)
-            | Step::Read(..)
-            | Step::ForgottenLog(_) => 2,
-            Step::Seen(..) | Step::Cutoff(..) => 3,
-            Step::ScrapedV4(..) | Step::ForgottenCounter(_) => 4,
-            Step::Scraped(..) | Step::ForgottenSlave(_) => 5,
-        }
-    }
-
     /// Addresses this step to one of the agent's slaves. `None` is the agent itself.
     pub(crate) fn for_slave(self, owner: Option<&String>) -> Step {
         match owner {

@@ -1,7 +1,6 @@
 //! Tests of counters: each increase is counted once, across resets, restarts and disk faults.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::time::Instant;
 
 use proptest::prelude::*;
@@ -11,7 +10,6 @@ use crate::config::counter::CounterConfig;
 use crate::counter::increase::MAX_MISSING_SERIES;
 use crate::counter::scrape::Scrape;
 use crate::meter::teams::MAX_TEAMS;
-use crate::spool::frames;
 use crate::spool::state::Step;
 use crate::tests::fixture::Fixture;
 
@@ -276,22 +274,17 @@ fn match_takes_lists_and_exclusions() {
 }
 
 #[test]
-fn the_spool_needs_this_version_only_while_counters_are_configured() {
-    let newest_format = |fixture: &Fixture| {
-        let bytes = fs::read(fixture.state_dir().join("spool")).expect("a spool");
-        let next = |at: &usize| Some(at + frames::HEADER + frames::body(&bytes, *at)?.len());
-        std::iter::successors(Some(0), next).filter_map(|at| Some(frames::body(&bytes, at)?[0])).max()
-    };
+fn a_removed_counter_is_forgotten() {
     let mut fixture = Fixture::new();
     added(&mut fixture, "b 1\n");
     added(&mut fixture, "b 8\n");
     fixture.meter().spool.rewrite().unwrap();
     fixture.restart();
     fixture.meter().configure_counters(&[counter()]).unwrap();
-    assert_eq!((added(&mut fixture, "b 9\n"), newest_format(&fixture)), (1, Some(5)));
+    assert_eq!(added(&mut fixture, "b 9\n"), 1);
     fixture.meter().configure_counters(&[]).unwrap();
     fixture.append("a.log", b"12");
-    assert_eq!((fixture.finish(), newest_format(&fixture)), (10, Some(2)));
+    assert_eq!(fixture.finish(), 10);
     assert_eq!(added(&mut fixture, "b 100\n"), 0, "a counter that returns starts with a baseline");
 }
 

@@ -19,7 +19,7 @@ use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
 use quartermaster_core::domain::time::MAX_LATE_DAYS;
 use quartermaster_core::projection::source::one_line;
 use quartermaster_types::api::{
-    DENIED_SUBJECT_PREFIX, NoticeKind, SlaveNotice, Timestamp, UNCOUNTED_SUBJECT_PREFIX, UNMATCHED_WATCHES_SUBJECT,
+    NoticeKind, SlaveNotice, Timestamp, UNCOUNTED_SUBJECT_PREFIX, UNMATCHED_WATCHES_SUBJECT,
 };
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
@@ -235,10 +235,7 @@ impl Notices {
 
         self.repeated_ms = Some(now_ms);
         for Entry { notice, sent_ms, is_permanent, .. } in &mut self.stored.entries {
-            // Before rules version 17, the cluster ignores this withdrawal if the user's scope has changed.
-            let is_recent_denial = notice.subject.starts_with(DENIED_SUBJECT_PREFIX)
-                && now_ms.saturating_sub(notice.to.millis()) <= MAX_SENT_AGE_MS;
-            if (!notice.withdrawn || is_recent_denial)
+            if !notice.withdrawn
                 && !*is_permanent
                 && matches!(notice.kind, NoticeKind::Unreadable | NoticeKind::HostName)
             {
