@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use quartermaster_core::domain::state::FIRST_RULES;
 use tokio::sync::watch;
 
 use super::known_addresses::{self, KnownAddresses};
@@ -78,9 +77,6 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
             "the data in {} belongs to cluster {stored_cluster}, not {expected}",
             options.dir.display()
         )));
-    }
-    if !stored_cluster.is_empty() && applied_state.ledger.state.rules < FIRST_RULES {
-        return Err(StoreError::Unreleased { what: "journal", path: dirs.state() }.into());
     }
 
     let inputs = RetentionInputs::new(&applied_state.ledger.state, position.clone());

@@ -52,18 +52,6 @@ pub enum StoreError {
         /// A description of the damage.
         detail: String,
     },
-    /// The data has a layout from before the first release.
-    #[error(
-        "the {what} at {} was written by a build from before the first release, 0.1.0, and cannot be read: create a \
-             new cluster with `quartermaster cluster prepare`, and install the licenses there",
-        path.display()
-    )]
-    Unreleased {
-        /// The affected part of the data.
-        what: &'static str,
-        /// The location of the data.
-        path: PathBuf,
-    },
     /// The log lacks entries that this node acknowledged.
     #[error(
         "the log is shorter than what was acknowledged: it {found}, but this node acknowledged entries up to \

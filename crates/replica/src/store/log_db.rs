@@ -86,17 +86,13 @@ impl LogDb {
     /// Opens an existing database.
     ///
     /// # Errors
-    /// Fails if it is missing, in use, damaged, or from before the first release.
+    /// Fails if it is missing, in use or damaged.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         if !dir.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: WHAT, path: dir.to_owned() });
         }
         let create = false;
-        let db = Self::open_with(dir, create)?;
-        if db.predates_first_release() {
-            return Err(StoreError::Unreleased { what: WHAT, path: dir.to_owned() });
-        }
-        Ok(db)
+        Self::open_with(dir, create)
     }
 
     fn open_with(dir: &Path, create: bool) -> Result<Self, StoreError> {
@@ -104,11 +100,6 @@ impl LogDb {
         let db = DB::open_cf_with_opts(&tuning::log(create), dir, families)
             .map_err(|error| StoreError::rocks(WHAT, dir, if create { "create" } else { "open" }, &error))?;
         Ok(Self { db, dir: dir.to_owned() })
-    }
-
-    /// Builds from before the first release stored the values in the column family of the entries.
-    fn predates_first_release(&self) -> bool {
-        self.db.iterator(IteratorMode::From(&[META], Direction::Forward)).next().is_some()
     }
 
     fn family(&self, name: &str) -> &ColumnFamily {

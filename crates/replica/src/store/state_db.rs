@@ -132,7 +132,7 @@ impl StateDb {
     /// [`StateDb::replace`]).
     ///
     /// # Errors
-    /// Fails if it is missing, in use, damaged, or from before the first release.
+    /// Fails if it is missing, in use or damaged.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         replacement::finish(dir)?;
         if !dir.join("CURRENT").exists() {
@@ -140,9 +140,6 @@ impl StateDb {
         }
 
         let db = Self::open_with(dir, Access::Change)?;
-        if db.predates_first_release() {
-            return Err(StoreError::Unreleased { what: WHAT, path: dir.to_owned() });
-        }
         Checkpoint::clear_unfinished(dir)?;
         Ok(db)
     }
@@ -166,8 +163,7 @@ impl StateDb {
         if !dir.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: WHAT, path: dir });
         }
-        let db = Self::open_with(&dir, Access::Read)?;
-        if db.predates_first_release() { Err(StoreError::Unreleased { what: WHAT, path: dir }) } else { Ok(db) }
+        Self::open_with(&dir, Access::Read)
     }
 
     fn open_with(dir: &Path, access: Access) -> Result<Self, StoreError> {
@@ -194,19 +190,6 @@ impl StateDb {
             appending: Mutex::default(),
             checking: Mutex::default(),
             damaged_files: Mutex::default(),
-        })
-    }
-
-    /// Builds from before the first release stored other keys in the column families of the rows.
-    fn predates_first_release(&self) -> bool {
-        let ends = [
-            (Retention::Audit, IteratorMode::Start),
-            (Retention::Audit, IteratorMode::End),
-            (Retention::Bulk, IteratorMode::End),
-        ];
-        ends.into_iter().any(|(retention, end)| match self.db.iterator_cf(self.family(retention), end).next() {
-            Some(Ok((key, _))) => key.first() != Some(&retention.tag()),
-            Some(Err(_)) | None => false,
         })
     }
 

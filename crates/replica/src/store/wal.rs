@@ -65,9 +65,6 @@ const ALLOCATION_BYTES: usize = 64 << 10;
 const LENGTH_BYTES: usize = 4;
 /// Size of a record's header: mark, LSN and length.
 const HEAD_BYTES: usize = 8 + 8 + LENGTH_BYTES;
-/// Number of segments in the files of development builds older than version 0.1.0, which `Wal::open` rejects. The name
-/// refers to those builds, and has nothing to do with releasing a segment.
-const UNRELEASED_SEGMENTS: usize = 2;
 /// Size of the checksum after the payload.
 const SUM_BYTES: usize = 4;
 /// Space is low when at most one in this many segments is free.
@@ -233,9 +230,6 @@ impl Wal {
         let damaged = |detail: String| StoreError::Damaged { what: WHAT, path: path.to_owned(), detail };
 
         let length = file.metadata().map_err(error)?.len();
-        if length == (UNRELEASED_SEGMENTS * shape.segment_bytes) as u64 {
-            return Err(StoreError::Unreleased { what: WHAT, path: path.to_owned() });
-        }
         if length != shape.file_bytes() {
             return Err(damaged(format!("unexpected file size of {length} bytes")));
         }

@@ -66,17 +66,6 @@ fn a_file_is_deleted_only_when_all_its_entries_are_purged() {
 }
 
 #[test]
-fn a_database_from_before_the_first_release_is_refused() {
-    let dir = TempDir::new().expect("a temporary directory");
-    let path = dir.path().join("log");
-    let earlier = rocksdb::DB::open_default(&path).expect("a database");
-    earlier.put([&b"e"[..], &7_u64.to_be_bytes()].concat(), b"entry 7").expect("it is written");
-    earlier.put(b"mvote", b"a vote").expect("it is written");
-    drop(earlier);
-    assert!(matches!(LogDb::open(&path).err(), Some(StoreError::Unreleased { .. })));
-}
-
-#[test]
 fn create_requires_no_database_and_open_requires_one() {
     let dir = TempDir::new().expect("a temporary directory");
     let path = dir.path().join("log");

@@ -37,19 +37,6 @@ fn copied(db: &StateDb) -> Option<TempDir> {
     (files(db) == before).then_some(dir)
 }
 
-#[test]
-fn a_database_from_before_the_first_release_is_refused() {
-    for (family, key) in [("default", &b"mposition"[..]), ("default", b"c00000001"), ("passing", b"p00000001")] {
-        let dir = temporary();
-        let db = made(&dir);
-        db.db.put_cf(db.db.cf_handle(family).expect("the family is there"), key, b"value").expect("it is written");
-        db.flush().expect("a flush");
-        let path = db.dir().to_owned();
-        drop(db);
-        assert!(matches!(StateDb::open(&path).err(), Some(StoreError::Unreleased { .. })), "{family}");
-    }
-}
-
 /// Returns what a crash of the process would leave: the files, but nothing that was only in memory.
 fn crash(db: &StateDb) -> (TempDir, StateDb) {
     // RocksDB may create or delete files during the copy, which would then mix two moments.

@@ -166,15 +166,6 @@ fn a_damaged_segment_invalidates_earlier_ones() {
 }
 
 #[test]
-fn a_file_from_before_the_first_release_is_refused() {
-    let (_dir, path, wal) = small();
-    drop(wal);
-    let file = fs::OpenOptions::new().write(true).open(&path).expect("the file");
-    file.set_len((2 * PAGES * PAGE) as u64).expect("as long as it was then");
-    assert!(matches!(Wal::open(&path, Shape::SMALL).err(), Some(StoreError::Unreleased { .. })));
-}
-
-#[test]
 fn a_half_written_record_leaves_the_earlier_ones() {
     let (_dir, path, mut wal) = small();
     let mut expected = vec![b"nothing".to_vec()];
