@@ -71,12 +71,8 @@ predicates! {
         has_upgraded_checkpoints,
         /// Users can be unlocked, and a new password ends their lockouts.
         can_unlock_users,
-        /// An operator can reset an administrator's account.
-        can_reset_admins,
         /// An administrator can set cluster time.
         can_set_time,
-        /// Backups are recorded in the journal and can be scheduled.
-        has_backups,
         /// A day's final totals are recorded when it stops accepting late reports.
         records_final_totals,
         /// At least `retention_days` closed days are kept, even if a wrong clock makes them look older.
@@ -141,10 +137,6 @@ predicates! {
         founder_creates_tickets,
         /// Editable objects have versions, and requests can be conditional on them.
         has_etags,
-        /// Slaves can be moved between pools with one command.
-        can_move_slaves,
-        /// Agents can report on other license servers.
-        has_sources,
     }
     RULES_8 {
         /// If a seat type's licenses are restricted to sites, each session is assigned to specific licenses (its
@@ -158,20 +150,14 @@ predicates! {
         has_account_limits,
         /// Frequently repeated requests are stored as bulk records instead of audit records.
         demotes_repeats,
-        /// Users can be bound to a source.
-        binds_users_to_sources,
         /// A slave name that ends in `*` is a pattern, both in a pool and in a user's binding.
         has_slave_patterns,
-        /// A user group can own a pool.
-        has_pool_owners,
         /// A source's own verdict on its licensing is stored.
         has_source_verdicts,
         /// A source's daily counter keeps its highest value of each day instead of its last.
         keeps_source_counter_peaks,
         /// A seat type can be bound to a feature of a source.
         has_seat_bindings,
-        /// API tokens can be restricted from creating credentials.
-        has_restricted_tokens,
         /// The last use of each token is recorded.
         records_token_use,
         /// Expired tokens are remembered, so that their callers get a specific error.
@@ -185,8 +171,6 @@ predicates! {
         drops_usage_when_full,
     }
     RULES_9 {
-        /// Peers must send a summary of their log and journal.
-        requires_history_summaries,
         /// Pools have settings for their gates, and agents check in.
         has_gates,
         /// One command can install a license and remove others.
@@ -222,9 +206,6 @@ predicates! {
         /// The record of a refused request has its numeric parameters even if the request has a gate policy or names a
         /// server's reservations.
         records_all_parameters,
-        /// A client of a bound seat type can ask for a lease that is shorter than the default, so that its crash is
-        /// noticed sooner.
-        has_short_leases,
         /// A bound seat is granted again before the next reading only if the server has listed it and its holder has
         /// returned it.
         frees_only_listed_and_returned_seats,
@@ -247,9 +228,6 @@ predicates! {
         ignores_foreign_late_usage,
         /// A change of a pool's members takes effect on its day, even for slaves that do not report on that day.
         dates_moves_by_edit,
-        /// A job that returns a seat without having started, because it waits for another type, keeps its place in the
-        /// queue. Such a return casts no doubt on the other server's count of free seats.
-        keeps_places_of_unused_seats,
         /// Users who change their own password keep the seats that they took with an API token that is still valid.
         keeps_api_seats,
         /// The record of a new password or a disabled user names the seats that end with it.
@@ -276,8 +254,6 @@ predicates! {
         /// A license with a distrusted key can be replaced by the same content with a trusted one, and a license that has
         /// not begun can replace those that are not valid now.
         replaces_inactive_licenses,
-        /// Agents are invited to report that their watches match no file. An older node would show that as lost data.
-        tracks_unmatched_watches,
     }
     RULES_14 {
         /// A slave that sends only duplicates falls silent, unless it has levels.
@@ -318,8 +294,6 @@ predicates! {
         compares_watch_hashes,
         /// An account that may report for a slave can withdraw the notice that this slave's reports were denied.
         withdraws_denials,
-        /// A new password can end its account's API tokens, and must say whether it does.
-        decides_tokens_with_password,
         /// A seat token has no right but to take seats.
         limits_seat_tokens_to_seats,
         /// A long-lived API token that expires while it is in use stays listed.
@@ -337,8 +311,6 @@ predicates! {
     RULES_18 {
         /// A closed day keeps the usage of all slaves by pool, unless there are too many in total.
         keeps_all_slaves_by_pool,
-        /// The entries of a single slave can be accepted, and reopened.
-        accepts_losses_of_slaves,
         /// A figure that raises a day which has ended is an estimate, and what reports leave of one needs a review.
         reviews_estimates,
         /// Forgetting the last agent of a silent host closes the silence of its teams.

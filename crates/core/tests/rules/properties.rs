@@ -17,7 +17,6 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
 use quartermaster_core::domain::stored::checkpoint::Loader;
-use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection;
 use quartermaster_core::projection::usage::UsageHistory;
@@ -108,12 +107,7 @@ fn chain(world: &World) {
         assert_eq!((stored.seq, record.seq), (seq, seq));
         assert!(record.at >= at, "time never goes back");
         at = record.at;
-        // Unlike a node, a history also logs newer commands under older rules, which must refuse them without a panic.
-        if let Outcome::Refused(Refusal::RuleBroken { what }) = &record.outcome {
-            let is_too_early = (*what == Word::NEEDS_RULES_15 && !rules.accepts_expiries())
-                || (*what == Word::NEEDS_RULES_16 && !rules.corrects_slaves());
-            assert!(is_too_early, "{record:?}");
-        }
+        assert!(!matches!(record.outcome, Outcome::Refused(Refusal::RuleBroken { .. })), "{record:?}");
         for event in record.outcome.events().iter() {
             if let Event::ClusterInitialized { rules: adopted, .. } | Event::RulesAdopted { rules: adopted } = event {
                 rules = *adopted;

@@ -20,6 +20,7 @@ use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
+use quartermaster_core::domain::state::RULES_10;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 
@@ -273,6 +274,12 @@ pub fn run(rules: Rules, steps: &[Step]) -> (World, Vec<u8>) {
         world.after_outage = step.clock > 5_000 && step.clock % 2 == 0;
         let mut intents = Vec::new();
         for (who, key, command) in &step.intents {
+            // The releases that have these commands keep them out of the log until their rules are active.
+            let needed = command.spec().since.map(|feature| feature.rules).filter(|needed| *needed >= RULES_10);
+            if needed.is_some_and(|needed| needed > world.ledger.state.rules) {
+                continue;
+            }
+
             let actor = match who {
                 Who::System => system(),
                 Who::Admin => world.admin(),

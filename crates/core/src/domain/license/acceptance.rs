@@ -62,9 +62,6 @@ pub(in crate::domain) fn decide(
     undo: bool,
     short: Option<&BTreeMap<LicenseId, Short>>,
 ) -> Result<Vec<Event>, Refusal> {
-    if !state.rules.accepts_expiries() {
-        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_15 });
-    }
     check_range(Word::LICENSES, ids.len() as u64, 1, MAX_ACCEPTED)?;
 
     let grants = Grants::installed(state);

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use super::evidence::Ending;
 use super::{SeatCommand, Session, apply, lease};
 use crate::domain::license::validity::end_of;
 use crate::domain::refusal::Refusal;
@@ -12,7 +11,8 @@ use crate::domain::state::State;
 use crate::domain::stored::words::Word;
 use crate::domain::time::Moment;
 
-/// Refuses a command that has reached the log although these rules do not have it.
+/// Refuses a command that has reached the log although these rules do not have it. Since version 0.6, nodes keep such
+/// commands out of the log, so those of later rules need no check.
 pub(super) fn check_supported(rules: Rules, command: &SeatCommand) -> Result<(), Refusal> {
     let uses_evidence = matches!(
         command,
@@ -24,24 +24,6 @@ pub(super) fn check_supported(rules: Rules, command: &SeatCommand) -> Result<(),
 
     if matches!(command, SeatCommand::Bind { .. } | SeatCommand::Unbind { .. }) && !rules.has_seat_bindings() {
         return Err(Refusal::RuleBroken { what: Word::BINDINGS_NEED_RULES_8 });
-    }
-
-    if matches!(command, SeatCommand::Return { ending: Some(Ending::Unused), .. })
-        && !rules.keeps_places_of_unused_seats()
-    {
-        return Err(Refusal::RuleBroken { what: Word::UNUSED_SEAT_NEEDS_RULES_11 });
-    }
-
-    if matches!(command, SeatCommand::Checkout { short_lease: true, .. }) && !rules.has_short_leases() {
-        return Err(Refusal::RuleBroken { what: Word::SHORT_LEASES_NEED_RULES_10 });
-    }
-
-    let shares_queue = matches!(
-        command,
-        SeatCommand::SetRules { order: Some(_), .. } | SeatCommand::Limit { .. } | SeatCommand::CancelWaiting { .. }
-    );
-    if shares_queue && !rules.has_shared_queues() {
-        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_11 });
     }
     Ok(())
 }

@@ -70,9 +70,6 @@ pub(in crate::domain) fn count(
     backlog: &[BacklogReport],
     is_from_agent: bool,
 ) -> Result<Vec<Event>, Refusal> {
-    if !state.rules.has_late_usage() {
-        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_10 });
-    }
     if backlog.len() > MAX_REPORTS_PER_INTENT {
         return Err(Refusal::TooMany { what: Word::REPORTS, limit: MAX_REPORTS_PER_INTENT as u64 });
     }

@@ -359,9 +359,6 @@ pub fn revised_days(state: &State) -> impl Iterator<Item = (Day, Moment)> {
 }
 
 pub(in crate::domain) fn correct(state: &State, user: &Name, request: &CorrectUsage) -> Result<Vec<Event>, Refusal> {
-    if !state.rules.corrects_slaves() {
-        return Err(Refusal::RuleBroken { what: Word::NEEDS_RULES_16 });
-    }
     completed(state, checked(state, user, request)?, Event::UsageCorrected, corrected)
 }
 
