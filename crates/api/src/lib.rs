@@ -157,7 +157,7 @@ impl Context {
     pub fn own_url(&self) -> String {
         let status = self.replica.status();
         let own = status.members.iter().find(|member| member.id == status.node);
-        own.map(|own| own.member.api.trim_end_matches('/').to_owned()).unwrap_or_default()
+        own.map_or_default(|own| own.member.api.trim_end_matches('/').to_owned())
     }
 }
 

@@ -61,7 +61,7 @@ impl Caller {
         let trailers = body.trailers().await?.unwrap_or(head.headers);
         Ok(match trailers.get("grpc-status") {
             Some(status) if status == "0" => (200, Vec::new()),
-            _ => (500, trailers.get("grpc-message").map(|text| text.as_bytes().to_vec()).unwrap_or_default()),
+            _ => (500, trailers.get("grpc-message").map_or_default(|text| text.as_bytes().to_vec())),
         })
     }
 }

@@ -107,7 +107,7 @@ impl Worker {
     pub(super) async fn connect(plan: Arc<Plan>, number: usize, caller: Option<Caller>) -> Result<Worker, BenchError> {
         let (method, path) = plan.work.target();
         let (_, host) = authority(&plan.url)?;
-        let token = plan.token.as_ref().map(|token| format!("Authorization: Bearer {token}\r\n")).unwrap_or_default();
+        let token = plan.token.as_ref().map_or_default(|token| format!("Authorization: Bearer {token}\r\n"));
         let tail = format!(" HTTP/1.1\r\nHost: {host}\r\n{token}Content-Type: application/json\r\nContent-Length: ");
 
         let number = number as u64;

@@ -39,7 +39,7 @@ fn cell(value: Option<&Value>, kind: Kind) -> String {
         None | Some(Value::Null) => String::new(),
         Some(Value::Array(items)) if kind == Kind::Count => items.len().to_string(),
         Some(Value::Object(entries)) if kind == Kind::Count => entries.len().to_string(),
-        Some(value) if kind == Kind::Gate => gate(value).map(|text| quoted(&text)).unwrap_or_default(),
+        Some(value) if kind == Kind::Gate => gate(value).map_or_default(|text| quoted(&text)),
         Some(Value::String(text)) => quoted(text),
         Some(Value::Array(items)) => {
             let items: Vec<String> =

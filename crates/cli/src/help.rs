@@ -79,7 +79,7 @@ fn add_examples(command: Command, parent_path: &str, parent_text: &str, footer: 
 
 /// Returns the examples and notes of a command.
 pub(super) fn help_text(command: &Command) -> String {
-    command.get_after_help().map(ToString::to_string).unwrap_or_default()
+    command.get_after_help().map_or_default(ToString::to_string)
 }
 
 /// Returns the examples in a help text, each with its continuation lines.

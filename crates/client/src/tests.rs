@@ -197,7 +197,7 @@ fn a_credential_goes_to_a_learned_address_only_under_the_configured_ca() {
         let credential = Credential::Bearer(Secret::new("t"));
         let ca_pem = ca_pem.map(|pem| pem.as_bytes().to_vec());
         let client = Client::new(ClientConfig { credential, ca_pem, ..ClientConfig::new([node]) }).expect("a client");
-        client.with_other_nodes(&learned).map(|client| client.nodes()).unwrap_or_default()
+        client.with_other_nodes(&learned).map_or_default(|client| client.nodes())
     };
     assert_eq!(others("https://n1:8089", Some(CA)), ["https://n4:8089"]);
     assert!(others("https://n1:8089", None).is_empty(), "the system's CAs sign for everybody");

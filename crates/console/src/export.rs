@@ -69,7 +69,7 @@ impl Format {
 
     fn line(self, row: &Value, columns: &[&str]) -> String {
         match self {
-            Format::Csv => csv::line(columns.iter().map(|column| row.pointer(column).map(plain).unwrap_or_default())),
+            Format::Csv => csv::line(columns.iter().map(|column| row.pointer(column).map_or_default(plain))),
             Format::JsonLines => format!("{row}\n"),
         }
     }

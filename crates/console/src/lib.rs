@@ -131,7 +131,7 @@ impl Console {
         }
 
         // If the session expired while a form was open, the sign-in form carries that form's input.
-        let carried = posted.as_ref().map(|values| forms::carried(head, values)).unwrap_or_default();
+        let carried = posted.as_ref().map_or_default(|values| forms::carried(head, values));
         if let Some(values) = &posted
             && session::is_sign_in(values)
         {

@@ -80,7 +80,7 @@ impl List<'_> {
         };
 
         let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
-        section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
+        section.note = page.total.map_or_default(|total| grouped(total as u64));
         let is_sorted_here = self.can_sort_by(&sorting.head) && self.api_order(&sorting).is_none();
         if is_sorted_here && page.total > Some(MAX_SORTED_ROWS) {
             section.note += &format!(" (only the first {} are sorted)", grouped(MAX_SORTED_ROWS as u64));

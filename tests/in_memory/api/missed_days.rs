@@ -38,7 +38,7 @@ async fn send(estate: &Estate, day: u64, bytes: u64) {
 async fn listed(estate: &Estate) -> Vec<String> {
     let statement = estate.get("statement?from=2026-11-22").await;
     let entries = statement.get("missing_data");
-    entries.map(|entries| lines(entries, &["slave", "pool", "reason", "from", "to"])).unwrap_or_default()
+    entries.map_or_default(|entries| lines(entries, &["slave", "pool", "reason", "from", "to"]))
 }
 
 #[tokio::test]

@@ -42,7 +42,7 @@ async fn send(estate: &Estate, notice: Value) -> Value {
 
 async fn listed(estate: &Estate) -> Vec<String> {
     let statement = estate.get(&format!("statement?{PERIOD}")).await;
-    statement.get("missing_data").map(|entries| lines(entries, &FIELDS)).unwrap_or_default()
+    statement.get("missing_data").map_or_default(|entries| lines(entries, &FIELDS))
 }
 
 async fn attention(estate: &Estate) -> Vec<String> {

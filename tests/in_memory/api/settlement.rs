@@ -47,7 +47,7 @@ async fn is_final(estate: &Estate) -> bool {
 
 async fn missing(estate: &Estate) -> Vec<String> {
     let fields = ["slave", "pool", "reason", "from", "to", "holds_final"];
-    statement(estate).await.get("missing_data").map(|entries| lines(entries, &fields)).unwrap_or_default()
+    statement(estate).await.get("missing_data").map_or_default(|entries| lines(entries, &fields))
 }
 
 async fn notify(estate: &Estate, kind: &str, subject: &str) {

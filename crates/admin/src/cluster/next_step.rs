@@ -83,7 +83,7 @@ impl NewNode<'_> {
         for Setting { key, address } in self.settings() {
             if address.is_none_or(|address| !is_default(key, address)) {
                 command += &format!(" --{}", key.replace('_', "-"));
-                command += &address.map(|address| format!(" {address}")).unwrap_or_default();
+                command += &address.map_or_default(|address| format!(" {address}"));
             }
         }
         command

@@ -279,7 +279,7 @@ async fn page(server: Server<'_>, collection: &str, query: &str) -> Result<Feed,
     let mut feed = Feed { entries: Vec::new(), total, updated: text(&page["updated"]).unwrap_or_default() };
     for entry in page.get_mut("entry").and_then(Value::as_array_mut).ok_or_else(|| missing("entry"))? {
         let name = text(&entry["name"]).ok_or_else(|| missing("name"))?;
-        feed.entries.push((name, entry.get_mut("content").map(Value::take).unwrap_or_default()));
+        feed.entries.push((name, entry.get_mut("content").map_or_default(Value::take)));
     }
     Ok(feed)
 }

@@ -458,5 +458,5 @@ fn live_user<'a>(state: &'a State, name: &str) -> Result<&'a User, AuthError> {
 /// Returns the combined rights of a user's roles.
 #[must_use]
 pub fn rights_of(state: &State, user: &str) -> Set<Right> {
-    state.accounts.users.get(user).map(|account| right::rights_of(state, user, account)).unwrap_or_default()
+    state.accounts.users.get(user).map_or_default(|account| right::rights_of(state, user, account))
 }

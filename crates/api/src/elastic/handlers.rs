@@ -123,7 +123,7 @@ pub(super) fn root(call: &Call) -> Result {
         ("minimum_index_compatibility_version", "8.0.0".into()),
     ]);
     let node = object([
-        ("name", own.map(|member| member.member.name.clone()).unwrap_or_default().into()),
+        ("name", own.map_or_default(|member| member.member.name.clone()).into()),
         ("cluster_name", state.cluster_name.as_str().into()),
         ("cluster_uuid", state.cluster_id.as_str().into()),
         ("version", version),

@@ -56,7 +56,7 @@ pub fn names_of(words: &[ProductName], rights: &Set<Right>) -> Vec<&'static str>
 #[must_use]
 pub fn privileges(dialect: &str, rights: &Set<Right>) -> Vec<&'static str> {
     let vocabulary = VOCABULARIES.into_iter().find(|vocabulary| vocabulary.dialect == dialect);
-    vocabulary.map(|vocabulary| names_of(vocabulary.privileges, rights)).unwrap_or_default()
+    vocabulary.map_or_default(|vocabulary| names_of(vocabulary.privileges, rights))
 }
 
 #[cfg(test)]

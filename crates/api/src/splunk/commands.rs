@@ -14,7 +14,7 @@ pub(super) fn new_pool(args: &Args) -> Result<CreatePool, ApiError> {
         pool: text("name")?.into(),
         stack: text("stack_id")?.to_lowercase().into(),
         quota: quota(text("quota")?)?,
-        members: args.either("slaves", "peers")?.map(members).unwrap_or_default(),
+        members: args.either("slaves", "peers")?.map_or_default(members),
         description: text("description")?.into(),
         owner: None,
         policy: None,

@@ -82,7 +82,7 @@ async fn check_nodes(context: &Context, client: &Client) -> Result<(), Failure> 
     first.warnings.iter().for_each(|warning| warnings::warn(&plain(warning)));
 
     // Listing the members requires the `view` permission. Without it, only the client's own addresses are checked.
-    let members = client.cluster().await.map(|cluster| cluster.members).unwrap_or_default();
+    let members = client.cluster().await.map_or_default(|cluster| cluster.members);
     let listed: Vec<String> = members.iter().map(|member| member.api.clone()).collect();
     let mut nodes = client.nodes();
     nodes.extend(client.with_other_nodes(&listed).iter().flat_map(Client::nodes));

@@ -81,7 +81,7 @@ impl RoleCommand {
                     // A built-in role is treated as empty. The cluster will refuse to change it, so the user should not
                     // be asked to confirm the loss of its permissions first.
                     let role: Option<Role> = editor.read(Request::role(&name)).await?;
-                    let current = role.filter(|role| !role.builtin).map(|role| role.rights).unwrap_or_default();
+                    let current = role.filter(|role| !role.builtin).map_or_default(|role| role.rights);
                     let new = RoleRights { rights: editor.apply(&RIGHTS, &current, &rights) };
 
                     editor.confirm(yes)?;

@@ -247,7 +247,7 @@ async fn edit(
     let mut editor = Editor::new(context, client, Target { kind: "user", name, command: "user edit" }, mode);
     loop {
         let user: Option<User> = editor.read(Request::user(name)).await?;
-        let current = user.map(|user| user.roles).unwrap_or_default();
+        let current = user.map_or_default(|user| user.roles);
         changes.roles = Some(editor.apply(&ROLES, &current, &given));
         if let Some(reply) = editor.write(Request::edit_user(name, &changes)).await? {
             return Ok(reply);

@@ -93,9 +93,9 @@ fn table(rows: &[ChangedRow]) -> String {
 }
 
 fn csv(Changes { rows, statement, .. }: &Changes) -> String {
-    let text = |value: Option<&str>| value.map(quoted).unwrap_or_default();
+    let text = |value: Option<&str>| value.map_or_default(quoted);
     let numbers = |change: Option<Change>, format: fn(u64) -> String| {
-        change.map(|change| figures(change, format, "")).unwrap_or_default().join(",")
+        change.map_or_default(|change| figures(change, format, "")).join(",")
     };
 
     let mut file = format!("{BOM}{CSV_HEADER}\n");

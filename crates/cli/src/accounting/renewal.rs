@@ -167,10 +167,8 @@ fn seat_type_section(seats: &SeatDemand) -> String {
         None => lines += &format!("Seat type {}: {}\n", plain(&seats.product), plain(text)),
     }
 
-    let users = seats
-        .denied_users
-        .map(|users| format!(" (or {users}, if each user is counted only once a day)"))
-        .unwrap_or_default();
+    let users =
+        seats.denied_users.map_or_default(|users| format!(" (or {users}, if each user is counted only once a day)"));
     format!(
         "{lines}True denials: {true_denials}{users}. Served from the queue: {served}, after waiting {} hours in total.\n{}",
         hours_text(seats.waited_ms),

@@ -56,7 +56,7 @@ impl Time {
             if context.out.is_csv() {
                 return context.out.table(&nodes, &NODES);
             }
-            let next = time_problem(&cluster).map(|problem| format!("{problem}\n")).unwrap_or_default();
+            let next = time_problem(&cluster).map_or_default(|problem| format!("{problem}\n"));
             let time = crate::times::seconds(cluster.time);
             format!("{}cluster time is {time}; {}\n{next}", print::table(&nodes, &NODES), difference(&cluster))
         })

@@ -269,7 +269,7 @@ fn accounts_state(current: &ClusterState) -> State {
         let user = User {
             password: Name::default(),
             password_version: 1,
-            roles: user.roles.as_ref().map(names).unwrap_or_default(),
+            roles: user.roles.as_ref().map_or_default(names),
             disabled: user.disabled == Some(true),
             slave: user.slave.as_deref().filter(|slave| !slave.is_empty()).map(Into::into),
             created: state.now,
@@ -279,7 +279,7 @@ fn accounts_state(current: &ClusterState) -> State {
 
     for (name, group) in all(&current.config.user_groups) {
         let name = Name::from(name.as_str());
-        let roles = group.roles.as_ref().map(names).unwrap_or_default();
+        let roles = group.roles.as_ref().map_or_default(names);
         evolve(&mut state, &Event::UserGroupPut { name: name.clone(), roles });
         let joined = group.members.iter().flatten().map(|member| member.as_str().into()).collect();
         evolve(&mut state, &Event::UserGroupMembers { name, joined, left: Vec::new() });

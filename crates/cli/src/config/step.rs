@@ -70,7 +70,7 @@ impl Step {
         wanted: &T,
         request: impl FnOnce() -> Request,
     ) -> Option<Step> {
-        let current_fields = current.map(fields).unwrap_or_default();
+        let current_fields = current.map_or_default(fields);
         let mut changes = Vec::new();
         for (field, after) in fields(wanted) {
             let before = current_fields.get(&field).cloned().unwrap_or_default();

@@ -103,7 +103,7 @@ pub(crate) fn read_public(file: &Path, label: Option<String>) -> Result<TrustedK
     let key = PublicKey::parse(&files::read_pem(file, MAX_KEY_BYTES)?)
         .map_err(|problem| Failure::usage(format!("{}: {problem}", file.display())))?;
     let label = label.unwrap_or_else(|| {
-        file.file_stem().map(|stem| stem.to_string_lossy().trim_end_matches(".pem").to_owned()).unwrap_or_default()
+        file.file_stem().map_or_default(|stem| stem.to_string_lossy().trim_end_matches(".pem").to_owned())
     });
     Ok(key.trusted(Name::from(label)))
 }

@@ -413,7 +413,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let mut fields: Vec<Field> = HEAD.to_vec();
     fields.extend(FIELDS.iter().filter(|(head, ..)| !matches!(*head, "Key" | "Format")));
     fields.push(("Verdict", "/verdict", Kind::Plain));
-    print_license(context, output, fields, &verdict.license.as_ref().map(terms).unwrap_or_default())?;
+    print_license(context, output, fields, &verdict.license.as_ref().map_or_default(terms))?;
 
     if has_other_signer {
         return Err(Failure::refused("the license is not signed by any of the given keys"));

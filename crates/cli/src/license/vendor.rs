@@ -83,7 +83,7 @@ pub(crate) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
 
     let (claims, unsupported) = license.claims(crate::now())?;
     if license.fields.get("relative_expiration_interval").and_then(Value::as_u64).is_some_and(|seconds| seconds > 0) {
-        let end = claims.0.get("expiration_time").map(|end| format_field("expiration_time", end)).unwrap_or_default();
+        let end = claims.0.get("expiration_time").map_or_default(|end| format_field("expiration_time", end));
         print::say(&format!("note: this is a trial license; the signed license expires at {end}"));
     }
     if !unsupported.is_empty() {

@@ -110,7 +110,7 @@ impl Bind {
 
             if let Some(names) = &self.reservations {
                 let given: Vec<String> = names.iter().filter(|name| !name.is_empty()).cloned().collect();
-                let reservations = current.map(|current| current.reservations).unwrap_or_default();
+                let reservations = current.map_or_default(|current| current.reservations);
                 binding.reservations = Some(editor.apply(&RESERVATIONS, &reservations, &given));
             }
             if let Some(reply) = editor.write(Request::bind_seats(&self.name, &binding)).await? {

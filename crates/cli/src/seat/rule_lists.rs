@@ -136,7 +136,7 @@ impl RuleLists {
             return Ok(None);
         }
 
-        let current = rules.map(|rules| format_priorities(&rules.priorities)).unwrap_or_default();
+        let current = rules.map_or_default(|rules| format_priorities(&rules.priorities));
         let new = editor.apply(&PRIORITIES, &current, &self.given_priorities()?);
         parse_priorities(&new).map(Some)
     }

@@ -186,7 +186,7 @@ impl SourceCommand {
 async fn check(context: &Context, mut settings: AgentSettings, name: Option<String>) -> Result<(), Failure> {
     settings.source.retain(|source| name.as_ref().is_none_or(|name| source.name == *name));
     if settings.source.is_empty() {
-        let named = name.map(|name| format!(" named {name}")).unwrap_or_default();
+        let named = name.map_or_default(|name| format!(" named {name}"));
         return Err(
             Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/guides/sources.md")
         );

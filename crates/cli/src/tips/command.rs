@@ -77,7 +77,7 @@ const SYNONYMS: [(&[&str], &[&str]); 4] = [
 /// Replaces clap's suggestions with a specific tip or a synonym. If there is neither, keeps only those of clap's
 /// suggestions that are unlikely to lead to an unintended change.
 pub(super) fn correct(mut error: clap::Error, root: &Command, arguments: &[String]) -> clap::Error {
-    let verb = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
+    let verb = error.get(ContextKind::InvalidSubcommand).map_or_default(ToString::to_string);
     let before = arguments.iter().skip(1).take_while(|argument| **argument != verb);
     let parent = before.fold(root, |parent, argument| parent.find_subcommand(argument).unwrap_or(parent));
     let mut similar = match error.remove(ContextKind::SuggestedSubcommand) {

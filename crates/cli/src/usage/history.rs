@@ -273,8 +273,8 @@ fn history_table(history: &UsageHistory) -> String {
     for day in &history.days {
         let total = billed_total(day.bytes, day.reported_bytes, day.billed_bytes);
         let closed = format_cell(day.closed, Kind::Plain);
-        let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::ExactBytes)).unwrap_or_default();
-        let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();
+        let quota = day.quota_bytes.map_or_default(|quota| format_cell(quota, Kind::ExactBytes));
+        let over = day.over.map_or_default(|over| format_cell(over, Kind::Plain));
         rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, quota, over, closed]);
         rows.extend(day.rows.iter().map(|row| {
             vec![

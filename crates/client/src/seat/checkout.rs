@@ -313,7 +313,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
             return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
         }
 
-        let reason = seat.why_waiting().map(|reason| format!("; {reason}")).unwrap_or_default();
+        let reason = seat.why_waiting().map_or_default(|reason| format!("; {reason}"));
         (self.progress)(&format!("waiting in the queue at position {position}{reason}"), Some(seat));
         Ok(())
     }

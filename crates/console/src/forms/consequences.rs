@@ -31,7 +31,7 @@ impl Consequences {
 
     /// Returns the consequences of a dry run with these warnings.
     pub(super) fn of_dry_run(warnings: &[String], response: &Response) -> Consequences {
-        let changes = body::<DryRunChanges>(response).map(|dry_run| dry_run.changes).unwrap_or_default();
+        let changes = body::<DryRunChanges>(response).map_or_default(|dry_run| dry_run.changes);
         Consequences::of_warnings(warnings).with(changes.iter().filter_map(kind_of_change))
     }
 

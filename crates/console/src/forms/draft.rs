@@ -151,7 +151,7 @@ impl<'a> Draft<'a> {
     /// Returns the warnings of a dry run. An error is left for the real request, whose refusal the journal records.
     async fn warnings(&self, call: Result<Call>) -> Vec<String> {
         let Ok(call) = call else { return Vec::new() };
-        self.rehearse(call).await.as_ref().map(api::warnings).unwrap_or_default()
+        self.rehearse(call).await.as_ref().map_or_default(api::warnings)
     }
 
     /// Sends a request as a dry run.
@@ -541,7 +541,7 @@ impl<'a> Draft<'a> {
     /// Returns the visible inputs: the given fields, followed by the reason and the confirmation.
     fn inputs(&self, fields: Vec<Input>) -> Vec<Input> {
         let action = self.action;
-        let mut inputs = self.license.as_ref().map(|license| license.inputs(&self.values)).unwrap_or_default();
+        let mut inputs = self.license.as_ref().map_or_default(|license| license.inputs(&self.values));
         inputs.extend(fields);
         action.flow.add_inputs(self.visit, &self.values, &mut inputs);
 

@@ -103,7 +103,7 @@ fn with_rounded_use(warnings: &str) -> String {
 
 /// Returns each effect of an account change that its form does not show.
 pub(super) fn access_effects(action: &Action, response: &Response) -> Vec<String> {
-    access_change(action, response).map(|(_, names)| names).unwrap_or_default()
+    access_change(action, response).map_or_default(|(_, names)| names)
 }
 
 fn access_warnings(action: &Action, response: &Response) -> Option<Section> {

@@ -47,7 +47,7 @@ pub(super) fn id(line: &str) -> &str {
 /// Returns checkboxes for the largest slaves of the pool that the form is about.
 pub(super) async fn picker(visit: &Visit) -> Control {
     let url = Url::api("slaves").with("pool", visit.param("name")).with("sort", "-used").with("limit", MAX_OFFERED);
-    let slaves = visit.api.get::<Page<Slave>>(url).await.map(|page| page.items).unwrap_or_default();
+    let slaves = visit.api.get::<Page<Slave>>(url).await.map_or_default(|page| page.items);
     let choice = |slave: &Slave| {
         Choice::new(
             &slave.slave,

@@ -194,7 +194,7 @@ async fn license(visit: &Visit) -> Result<SubjectState> {
         installed(visit).await?.iter().any(|other| other.id != license.id && other.display_name() == name);
     let label = if is_ambiguous { format!("{name} ({:.8})", license.id) } else { name };
 
-    let until = license.expires.map(|end| format!(" until {}", visit.clock.minute(end))).unwrap_or_default();
+    let until = license.expires.map_or_default(|end| format!(" until {}", visit.clock.minute(end)));
     let state = license.state.as_str().replace('_', " ");
     let details = format!("This license is {state}. Its term runs from {}{until}.", visit.clock.minute(license.starts));
     Ok(SubjectState { label, details, ..SubjectState::default() })
@@ -204,7 +204,7 @@ async fn token(visit: &Visit) -> Result<SubjectState> {
     let id: u64 = visit.name()?.parse().map_err(|_no_number| Problem::no_page())?;
 
     // The API only lists tokens, so request the first one after the preceding id.
-    let after = id.checked_sub(1).map(|id| id.to_string()).unwrap_or_default();
+    let after = id.checked_sub(1).map_or_default(|id| id.to_string());
     let next: Page<Token> = visit.api.get(Url::api("tokens").with("after", after).with("limit", 1)).await?;
     let token = next.items.into_iter().find(|token| token.id == id);
     let token = token.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "this token has expired or was revoked"))?;

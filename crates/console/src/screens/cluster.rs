@@ -137,7 +137,7 @@ fn node_row(visit: &Visit, member: &Member) -> Vec<Cell> {
         role,
         Cell::text(last_contact.unwrap_or_default()),
         behind.map_or(Cell::figure(""), Cell::number),
-        Cell::figure(member.clock_ahead_ms.map(|ms| format!("{ms:+} ms")).unwrap_or_default()),
+        Cell::figure(member.clock_ahead_ms.map_or_default(|ms| format!("{ms:+} ms"))),
         Cell::text(member.version.as_deref().unwrap_or_default()),
         disk.map_or(Cell::text(""), |(total, free)| Cell::disk(total.saturating_sub(free), total)),
         Cell::links(visit.actions(actions, &member.id.to_string())),

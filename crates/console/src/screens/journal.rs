@@ -208,7 +208,7 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
 
     let seq = record.seq;
     let origin = origin(&record);
-    let token = record.token_id.map(|id| id.to_string()).unwrap_or_default();
+    let token = record.token_id.map_or_default(|id| id.to_string());
     let facts = [
         ("Outcome", outcome(visit, &record)),
         ("Time", visit.clock.time(record.time)),

@@ -100,7 +100,7 @@ fn unallocated(stack: &Stack) -> Cell {
 pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     let pool: Pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
     let name = &pool.name;
-    let owner = pool.owner.as_ref().map(|owner| format!(", owned by {owner}")).unwrap_or_default();
+    let owner = pool.owner.as_ref().map_or_default(|owner| format!(", owned by {owner}"));
     let literals_notice = (!pool.literal_slaves.is_empty()).then(|| {
         Notice::new(Tone::Warning, format!("These names are not patterns: {}.", joined(&pool.literal_slaves)))
             .more("They were entered before the cluster supported patterns. Enter them again to make them patterns.")

@@ -44,7 +44,7 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
     let held_outside = outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used));
 
     let available = seats.available.map_or_else(|| Cell::text("unknown"), Cell::number);
-    let available = available.note(binding.map(reading).unwrap_or_default());
+    let available = available.note(binding.map_or_default(reading));
 
     vec![
         visit.named("seat-type", &seats.product).note(&seats.description),
@@ -224,7 +224,7 @@ fn session_row(visit: &Visit, seat: &Seat) -> Vec<Cell> {
         SeatState::Waiting => {
             let waited = duration::rough(visit.clock.now.millis().saturating_sub(seat.since.millis()) / 1_000);
             let position = seat.position.unwrap_or(0);
-            let reason = seat.why_waiting().map(|reason| format!("; {reason}")).unwrap_or_default();
+            let reason = seat.why_waiting().map_or_default(|reason| format!("; {reason}"));
             Cell::badge(Tone::Warning, "waiting").note(format!("{waited}, position {position}{reason}"))
         }
         SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),

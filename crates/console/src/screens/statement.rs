@@ -162,9 +162,9 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
     let row = |pool: &StatementPool| {
         let name = match &pool.name {
             Some(name) if pool.deleted => Cell::text(name).note("Deleted"),
-            Some(name) => visit
-                .named("pool", name)
-                .note(pool.owner.as_ref().map(|owner| format!("Owner: {owner}")).unwrap_or_default()),
+            Some(name) => {
+                visit.named("pool", name).note(pool.owner.as_ref().map_or_default(|owner| format!("Owner: {owner}")))
+            }
             None => Cell::text(Statement::NO_POOL),
         };
         let peak = pool.peak_day.map_or(Cell::figure(""), |day| Cell::bytes(pool.peak_bytes).note(day.to_string()));
@@ -224,7 +224,7 @@ pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment
     let rows = entries.iter().take(MAX_ROWS).map(|adjustment| {
         let pool = Cell::text(adjustment.pool.as_deref().unwrap_or(Statement::NO_POOL));
         let index = adjustment.index.as_ref().filter(|index| !index.is_empty());
-        let pool = pool.note(index.map(|index| format!("Index {index}")).unwrap_or_default());
+        let pool = pool.note(index.map_or_default(|index| format!("Index {index}")));
         let kind = match (adjustment.late, adjustment.moved) {
             (true, _) => "Refused",
             (_, true) => "Moved",

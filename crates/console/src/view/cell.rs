@@ -179,7 +179,7 @@ impl Cell {
 
     /// Adds the reported bytes to a billed figure, if they differ.
     pub(crate) fn reported(self, bytes: Option<u64>) -> Cell {
-        self.note(bytes.map(|bytes| format!("Reported: {}", quantity::human(bytes))).unwrap_or_default())
+        self.note(bytes.map_or_default(|bytes| format!("Reported: {}", quantity::human(bytes))))
     }
 
     /// Shows used bytes against a quota.

@@ -64,7 +64,7 @@ impl PeerReports {
 
         // Count the consecutive reports in which `node` says that it cannot reach each member. The count is dropped as
         // soon as it reaches that member again.
-        let previous_misses = self.get(node).map(|last| last.misses).unwrap_or_default();
+        let previous_misses = self.get(node).map_or_default(|last| last.misses);
         let misses = match &report.reaches {
             Some(reaches) => {
                 let count = |peer: &u64| (*peer, previous_misses.get(peer).copied().unwrap_or(0).saturating_add(1));

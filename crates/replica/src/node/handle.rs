@@ -433,7 +433,7 @@ pub(crate) fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq:
                 None
             },
             state_differs: shared.differs_from(id),
-            unreachable_peers: last_report.as_ref().map(LastReport::unreachable_peers).unwrap_or_default(),
+            unreachable_peers: last_report.as_ref().map_or_default(LastReport::unreachable_peers),
             report: if is_self { report::own(shared) } else { shared.peer_reports.current(id) },
             ..progress
         }

@@ -281,7 +281,7 @@ impl Replica {
     pub fn peer_lag(&self) -> BTreeMap<u64, u64> {
         match self {
             Replica::InMemory(_) => BTreeMap::new(),
-            Replica::Cluster(cluster) => cluster.shared().map(|shared| stats::peer_lag(shared)).unwrap_or_default(),
+            Replica::Cluster(cluster) => cluster.shared().map_or_default(|shared| stats::peer_lag(shared)),
         }
     }
 

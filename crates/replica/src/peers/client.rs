@@ -426,7 +426,7 @@ impl Peers {
 
     /// Returns the byte counters of `node`.
     pub(super) fn count(&self, node: u64) -> Arc<ByteCounters> {
-        self.get(node).map(|peer| Arc::clone(&peer.count)).unwrap_or_default()
+        self.get(node).map_or_default(|peer| Arc::clone(&peer.count))
     }
 
     /// Returns the peer `node`, adding it if it is new. Its announced address is taken from `member`.

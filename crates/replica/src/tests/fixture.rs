@@ -294,7 +294,7 @@ impl Node {
     /// Returns what this node knows about a member.
     pub(crate) fn report_of(&self, id: u64) -> NodeReport {
         let member = self.replica.status().members.into_iter().find(|member| member.id == id);
-        member.map(|member| member.report).unwrap_or_default()
+        member.map_or_default(|member| member.report)
     }
 
     /// Returns the reason why the node has stopped itself, if it has.

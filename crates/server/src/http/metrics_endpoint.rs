@@ -80,7 +80,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let status = state.context.replica.status();
 
     let mut text = Exposition::default();
-    build_info(&mut text, &status, view.as_ref().map(|view| &*view.state.cluster_id).unwrap_or_default());
+    build_info(&mut text, &status, view.as_ref().map_or_default(|view| &*view.state.cluster_id));
     raft(&mut text, &status);
     let lag = state.context.replica.peer_lag();
     text.gauge(metrics::RAFT_PEER_LAG, lag.into_iter().map(|(peer, lag)| (vec![peer.to_string()], value(lag))));
@@ -100,7 +100,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             attention.write(&mut text, &context, &view);
             state_metrics(&mut text, view, &context, &seat_counters);
         }
-        text.text() + &recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default()
+        text.text() + &recorder.as_ref().map_or_default(metrics::Recorder::render)
     });
     Ok(task.await.map_err(|error| Unavailable::Internal(format!("the scrape failed: {error}")))?)
 }
@@ -144,7 +144,7 @@ fn build_info(text: &mut Exposition, status: &Status, cluster_id: &str) {
     text.gauge(metrics::BUILD_INFO, [(build.to_vec(), 1.0)]);
 
     let own = status.members.iter().find(|member| member.id == status.node);
-    let name = own.map(|member| member.member.name.clone()).unwrap_or_default();
+    let name = own.map_or_default(|member| member.member.name.clone());
     text.gauge(metrics::NODE_INFO, [(vec![status.node.to_string(), name, cluster_id.to_owned()], 1.0)]);
 }
 

@@ -62,8 +62,7 @@ pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
     let names = certificate
         .subject_alternative_name()
         .map_err(|error| IdentityError::unusable("certificate", error))?
-        .map(|extension| extension.value.general_names.as_slice())
-        .unwrap_or_default();
+        .map_or_default(|extension| extension.value.general_names.as_slice());
 
     let mut peers = names.iter().filter_map(|name| match name {
         GeneralName::DNSName(dns) => PeerName::parse(dns),

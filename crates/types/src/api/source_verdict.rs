@@ -92,9 +92,9 @@ impl SourceReading {
 impl std::fmt::Display for SourceWarnings {
     /// Writes a text such as `4 of 5 warnings in 30 days`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let limit = self.limit.map(|limit| format!(" of {limit}")).unwrap_or_default();
+        let limit = self.limit.map_or_default(|limit| format!(" of {limit}"));
         let plural = if self.limit.unwrap_or(self.count) == 1 { "" } else { "s" };
-        let window = self.window_days.map(|days| format!(" in {days} days")).unwrap_or_default();
+        let window = self.window_days.map_or_default(|days| format!(" in {days} days"));
         write!(f, "{}{limit} warning{plural}{window}", self.count)
     }
 }

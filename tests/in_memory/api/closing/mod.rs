@@ -59,7 +59,7 @@ async fn bill(estate: &Estate) -> (u64, bool) {
 
 /// Returns these fields of a list that is absent if it is empty.
 fn listed(statement: &Value, list: &str, fields: &[&str]) -> Vec<String> {
-    statement.get(list).map(|items| lines(items, fields)).unwrap_or_default()
+    statement.get(list).map_or_default(|items| lines(items, fields))
 }
 
 /// Returns the commands of a statement's tasks, in order.

@@ -109,7 +109,7 @@ impl Answer {
     fn form(&self) -> BTreeMap<String, String> {
         let form =
             between(&self.text, "class=\"edit\"", "</form>").next().unwrap_or_else(|| panic!("no form: {}", self.text));
-        let attribute = |tag, name| between(tag, name, "\"").next().map(unescape).unwrap_or_default();
+        let attribute = |tag, name| between(tag, name, "\"").next().map_or_default(unescape);
         let mut values = BTreeMap::<String, String>::new();
         for input in between(form, "<input", ">")
             .filter(|tag| !(tag.contains("\"checkbox\"") || tag.contains("\"radio\"")) || tag.ends_with(" checked"))

@@ -182,7 +182,7 @@ impl Figures<'_> {
             for Holding { user, from, until } in self.holdings(from, to) {
                 let ms = (until - from) * if by_workers { self.model.workers_of(user) } else { 1 };
                 let latest = self.books.groups.range((user, 0)..=(user, day)).next_back();
-                *memberships.entry(latest.map(|(_, groups)| groups.clone()).unwrap_or_default()).or_insert(0) += ms;
+                *memberships.entry(latest.map_or_default(|(_, groups)| groups.clone())).or_insert(0) += ms;
                 *users.entry(Some(user)).or_insert(0) += ms;
             }
         }

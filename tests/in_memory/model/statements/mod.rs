@@ -274,7 +274,7 @@ impl Run {
         }
         for user in USERS.into_iter().filter(|user| !self.deleted.contains(user)) {
             let latest = self.books.groups.range((user, 0)..=(user, usize::MAX)).next_back();
-            let mut groups = latest.map(|(_, groups)| groups.clone()).unwrap_or_default();
+            let mut groups = latest.map_or_default(|(_, groups)| groups.clone());
             groups.remove(group);
             groups.extend(members.contains(user).then_some(group));
             let is_holding = self.pair.model.sessions.iter().any(|it| it.user == user && !it.waits);

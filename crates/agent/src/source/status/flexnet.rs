@@ -183,7 +183,7 @@ fn request(line: &str) -> Option<FeatureHolder> {
     let (front, _server) = front.rsplit_once(" (")?;
     let names = front.rsplit_once(" (v").map_or(front, |(names, _version)| names);
     let words: Vec<&str> = names.split_ascii_whitespace().collect();
-    let (user, host) = host_position(&words).map(|at| (words[..at].join(" "), words[at])).unwrap_or_default();
+    let (user, host) = host_position(&words).map_or_default(|at| (words[..at].join(" "), words[at]));
     Some(FeatureHolder { user, since: since.to_owned(), ..holder(state, host, seats) })
 }
 

@@ -118,7 +118,7 @@ impl<'a> IdToken<'a> {
 
     /// Returns the error for a token that none of the provider's keys signed.
     pub(super) fn not_signed_by(&self, provider: &str) -> OidcError {
-        let id = self.key_id.as_deref().map(|id| format!(" (header kid {})", quoted(id))).unwrap_or_default();
+        let id = self.key_id.as_deref().map_or_default(|id| format!(" (header kid {})", quoted(id)));
         rejected(format!("the ID token is not signed by a current key of provider {provider}{id}"))
     }
 }

@@ -486,7 +486,7 @@ fn oidc(refusal: &OidcRefusal) -> Reason {
 /// The oldest records do not name the pool either. The name is then empty, which shows all pools.
 fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
-    let pool = request.map(|request| request.object.clone()).unwrap_or_default();
+    let pool = request.map_or_default(|request| request.object.clone());
 
     let mut conditions = Vec::new();
     if free > 0 {

@@ -151,7 +151,7 @@ fn gate_changes(explanation: &mut Explanation, event: &GateEvent, before: &State
 /// Adds the slaves that were added to a pool or removed from it.
 fn moved_slaves(explanation: &mut Explanation, pool: &Name, before: &State, after: &State) {
     let members_in = |state: &State| -> BTreeSet<String> {
-        state.pools.by_name.get(pool).map(|pool| pool.members.written().into_iter().collect()).unwrap_or_default()
+        state.pools.by_name.get(pool).map_or_default(|pool| pool.members.written().into_iter().collect())
     };
     let old = members_in(before);
     let new = members_in(after);

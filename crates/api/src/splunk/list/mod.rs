@@ -238,7 +238,7 @@ fn matches(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> boo
 fn sorted_by(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> String {
     match &query.sort_key {
         None => context.name(row).to_string(),
-        Some(key) => context.content(row).get(key.as_str()).map(Value::sorted_by).unwrap_or_default(),
+        Some(key) => context.content(row).get(key.as_str()).map_or_default(Value::sorted_by),
     }
 }
 

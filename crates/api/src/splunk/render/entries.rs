@@ -86,7 +86,7 @@ impl<'a> RenderContext<'a> {
             app: if collection.namespaced { "system" } else { "" },
             can_write: write.is_some_and(|right| caller.may(right)),
             read: roles_with(Right::View),
-            write: write.map(roles_with).unwrap_or_default(),
+            write: write.map_or_default(roles_with),
         };
 
         RenderContext {

@@ -286,7 +286,7 @@ fn user_content(name: &Name, state: &State) -> Content {
     let groups = accounts.user_groups.of_user(name).filter_map(|group| accounts.user_groups.get(group));
     let own = user.into_iter().flat_map(|user| &user.roles);
     let roles: Set<Name> = own.chain(groups.flat_map(|group| &group.roles)).cloned().collect();
-    let rights = user.map(|user| rights_of(state, name, user)).unwrap_or_default();
+    let rights = user.map_or_default(|user| rights_of(state, name, user));
     let capabilities = privileges(Splunk::NAME, &rights).into_iter().map(Name::from).collect();
 
     let nothing = || Value::text("");

@@ -116,7 +116,7 @@ fn attributes(fields: &Fields) -> Value {
 
 /// Returns the whole response to an error.
 pub(in crate::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> String {
-    let code = code.map(|code| format!(" code=\"{code}\"")).unwrap_or_default();
+    let code = code.map_or_default(|code| format!(" code=\"{code}\""));
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<response>\n  <messages>\n    <msg type=\"{kind}\"{code}>{}</msg>\n  \
          </messages>\n</response>\n",

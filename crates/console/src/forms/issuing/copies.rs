@@ -126,7 +126,7 @@ impl Import {
         for Skipped { file, name, reason, outlasted_by, .. } in skipped {
             let replace =
                 |id: String| format!("; if this input is up to date, use Replace on license {}", short_id(&id));
-            let advice = outlasted_by.map(replace).unwrap_or_default();
+            let advice = outlasted_by.map_or_default(replace);
             proposal.rows.push(Row { detail: format!("{reason}{advice}"), ..Row::new(Outcome::Skipped, &name, &file) });
         }
         for input in self.inputs.iter().filter(|input| input.license_count() == 0) {

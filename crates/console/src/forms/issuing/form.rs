@@ -178,7 +178,7 @@ impl<'a> LicenseForm<'a> {
 
     /// Returns the inputs for the decisions that the preview asks for.
     pub(in crate::forms) fn inputs(&self, values: &Values) -> Vec<Input> {
-        let mut inputs = self.proposal.as_ref().map(Proposal::inputs).unwrap_or_default();
+        let mut inputs = self.proposal.as_ref().map_or_default(Proposal::inputs);
         // The choice also outlasts a failure, after which there may be no preview.
         if !values.get(SHOWN).is_empty() {
             inputs.push(acceptance::input(values));
@@ -194,6 +194,6 @@ impl<'a> LicenseForm<'a> {
 
 /// Returns a sentence for each license that an installation replaces.
 fn replacements(response: &Response) -> Vec<String> {
-    let replaced = body::<License>(response).map(|license| license.replaced).unwrap_or_default();
+    let replaced = body::<License>(response).map_or_default(|license| license.replaced);
     replaced.iter().map(|old| format!("The new license replaces {}.", old.text)).collect()
 }

@@ -278,7 +278,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &NoticeEvent) {
     let notices = &mut state.accounting.notices;
     match event {
         NoticeEvent::Stored { notice, account } => {
-            let settled = notices.by_key.get(&notice.key).map(|stored| stored.settled.clone()).unwrap_or_default();
+            let settled = notices.by_key.get(&notice.key).map_or_default(|stored| stored.settled.clone());
             notices.insert(Arc::new(StoredNotice { notice: notice.clone(), settled, account: account.clone() }));
         }
         NoticeEvent::Withdrawn { key } => notices.remove(key),

@@ -47,7 +47,7 @@ impl RefusedRequest {
                 RefusedRequest::new(&hex::encode(license), &[])
             }
             Command::AcceptExpiry { licenses, .. } => {
-                let first = licenses.first().map(hex::encode).unwrap_or_default();
+                let first = licenses.first().map_or_default(hex::encode);
                 RefusedRequest::new(&first, &[(Word::LICENSES, Some(licenses.len() as u64))])
             }
             Command::Mark | Command::ReportNotices(_) => RefusedRequest::default(),

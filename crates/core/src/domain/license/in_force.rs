@@ -311,7 +311,7 @@ fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
 pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Vec<Event>, Refusal> {
     let before = in_force(state, Format::Elastic);
     let needs_acknowledgement = |to: &Name| {
-        let from = before.map(|before| before.kind.clone()).unwrap_or_default();
+        let from = before.map_or_default(|before| before.kind.clone());
         Refusal::NeedsAcknowledgement { from, to: to.clone(), older: false }
     };
 

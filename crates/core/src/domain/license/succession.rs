@@ -48,7 +48,7 @@ impl<'a> Period<'a> {
     }
 
     fn ends_in_drop(&self, state: &State) -> bool {
-        let after = self.renewal().map(|renewal| granted(state, renewal)).unwrap_or_default();
+        let after = self.renewal().map_or_default(|renewal| granted(state, renewal));
         let mut before = granted(state, self.license).into_iter();
         before.any(|(allowance, amount)| after.get(&allowance) < Some(&amount) && !self.lifts(state, allowance))
     }

@@ -40,7 +40,7 @@ pub enum FeatureStatus {
 /// Returns the days in its stack's window on which a pool, existing or deleted, exceeded its quota.
 #[must_use]
 pub fn pool_days(state: &State, pool: PoolUid) -> Vec<Day> {
-    state.pools.histories.get(&pool).map(|history| counting_days(state, history).to_vec()).unwrap_or_default()
+    state.pools.histories.get(&pool).map_or_default(|history| counting_days(state, history).to_vec())
 }
 
 /// Returns the days over quota that count against a pool: those within its stack's window and after the last reset.
@@ -80,7 +80,7 @@ pub fn of_placement(state: &State, history: &Placement) -> Vec<(Day, PoolUid)> {
 /// Returns a slave's warnings.
 #[must_use]
 pub fn of_slave(state: &State, slave: &Slave) -> Vec<(Day, PoolUid)> {
-    state.placements.histories.get(slave.placement).map(|history| of_placement(state, history)).unwrap_or_default()
+    state.placements.histories.get(slave.placement).map_or_default(|history| of_placement(state, history))
 }
 
 /// Returns true if this many warnings are a violation in this stack. A stack whose limit is 0 never enforces it.

@@ -52,7 +52,7 @@ pub fn host_of(id: &str) -> Option<&str> {
 pub(in crate::domain) fn sweep(state: &State, after: &str, at: Moment) -> (Vec<SlaveId>, SlaveId) {
     let slaves: Vec<_> = state.slaves.range(Bound::Excluded(after), Bound::Unbounded).take(MAX_SWEPT).collect();
     // At the end of the table, the empty id makes the next sweep start from the beginning.
-    let next = slaves.get(MAX_SWEPT - 1).map(|last| last.id.clone()).unwrap_or_default();
+    let next = slaves.get(MAX_SWEPT - 1).map_or_default(|last| last.id.clone());
 
     let is_expired = |slave: &Slave| slave.last_report.plus_ms(KEPT_MS) < at && is_transient(state, slave);
     let mut days = PoolDays::new(state);

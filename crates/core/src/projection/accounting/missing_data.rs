@@ -220,7 +220,7 @@ fn silence_shortfalls<'a>(
     period: Days,
 ) -> Vec<Shortfall<'a>> {
     let listed = days.overlap(period).filter(|_| days.from >= period.from.back(RETIRED_AFTER_DAYS));
-    listed.map(|days| unsettled(state, slave, reason, days)).unwrap_or_default()
+    listed.map_or_default(|days| unsettled(state, slave, reason, days))
 }
 
 /// Returns a shortfall for each run of these days without reports that is not settled.

@@ -49,7 +49,7 @@ impl Findings {
         let days = past.period.length(past.state);
 
         let (result, reason) = if short_days > 0 {
-            let doubt = doubt.map(|doubt| format!(" {doubt}.")).unwrap_or_default();
+            let doubt = doubt.map_or_default(|doubt| format!(" {doubt}."));
             (Sufficiency::Short, format!("Too little on {}. {peak}.{doubt}", counted(short_days, "day")))
         } else if let Some(doubt) = doubt {
             (Sufficiency::Unknown, format!("{peak}. {doubt}."))

@@ -208,7 +208,7 @@ fn used_by_pool(state: &State, slave: &Slave) -> InlineVec<(Name, u64)> {
     }
 
     let name = |uid: &Option<PoolUid>| {
-        uid.and_then(|uid| state.pools.histories.get(&uid)).map(|history| history.name.clone()).unwrap_or_default()
+        uid.and_then(|uid| state.pools.histories.get(&uid)).map_or_default(|history| history.name.clone())
     };
     let mut used: InlineVec<_> = slave.by_pool.iter().map(|(uid, bytes)| (name(uid), *bytes)).collect();
     used.sort_unstable();

@@ -444,7 +444,7 @@ impl Runner for Script {
 
         let output = output?;
         if !context.silent {
-            let prefix = context.prefix.as_ref().map(|user| format!("{user}: ")).unwrap_or_default();
+            let prefix = context.prefix.as_ref().map_or_default(|user| format!("{user}: "));
             self.exchanges.push(Exchange { request: format!("{prefix}{command}"), response: output.clone() });
         }
         Ok(output)

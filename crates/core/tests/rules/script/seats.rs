@@ -131,8 +131,7 @@ fn changes(args: &mut ArgumentConsumer<'_>) -> Result<ChangeSeatRules, Failure> 
 pub(crate) fn fact(event: &SeatEvent) -> String {
     match event {
         SeatEvent::Taken { session, hash } => {
-            let reserved =
-                session.reservation.as_ref().map(|principal| format!(" kept for {principal}")).unwrap_or_default();
+            let reserved = session.reservation.as_ref().map_or_default(|principal| format!(" kept for {principal}"));
             let token = if hash.is_some() { " with a token" } else { "" };
             let waited = if session.waited_ms > 0 { format!(" after {} ms", session.waited_ms) } else { String::new() };
             let (id, seat_type, user, workers) = (session.id, &session.seat_type, &session.user, session.workers);

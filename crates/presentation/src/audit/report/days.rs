@@ -338,7 +338,7 @@ pub(super) fn total_cells(record: Option<u64>, day: Day, totals: &DayTotals) -> 
 }
 
 fn cited(record: Option<u64>) -> String {
-    record.map(|seq| seq.to_string()).unwrap_or_default()
+    record.map_or_default(|seq| seq.to_string())
 }
 
 impl Period {

@@ -139,7 +139,7 @@ impl Licenses {
             let ends = until.map_or(license.expires, |end| end.at);
             let rest = [
                 from.to_string(),
-                ends.unless_never().map(|end| end.to_string()).unwrap_or_default(),
+                ends.unless_never().map_or_default(|end| end.to_string()),
                 until.map_or("", |end| end.reason).to_owned(),
                 license.key.as_deref().unwrap_or_default().to_owned(),
             ];

@@ -140,7 +140,7 @@ impl HistoryCheck {
 
     /// Returns this node's current history.
     pub(super) fn own(&self) -> History {
-        self.data.get().map(|data| data.history()).unwrap_or_default()
+        self.data.get().map_or_default(|data| data.history())
     }
 
     /// Subscribes to peer histories that suggest that this node has lost data.

@@ -153,8 +153,7 @@ pub(in crate::native) async fn logout(call: &mut Call) -> Result {
 pub(in crate::native) fn who_am_i(call: &Call) -> Result {
     let caller = call.caller();
     let (credential, token_id) = credential(&caller.actor.credential);
-    let roles =
-        call.view().state.accounts.users.get(&caller.actor.user).map(|user| name_list(&user.roles)).unwrap_or_default();
+    let roles = call.view().state.accounts.users.get(&caller.actor.user).map_or_default(|user| name_list(&user.roles));
     Ok(Response::ok(&schema::Identity {
         username: caller.actor.user.to_string(),
         credential,

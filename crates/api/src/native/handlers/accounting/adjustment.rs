@@ -133,7 +133,7 @@ fn check_others(of_pool: &[UsageAdjustment], request: &NewAdjustment) -> Result<
 
     let replaced = of_pool.iter().find(|old| old.index == request.index && old.bytes != request.bytes);
     if let Some(old) = replaced.filter(|_| request.keep_earlier) {
-        let index = old.index.as_ref().map(|index| format!(" {}", option("--index", index))).unwrap_or_default();
+        let index = old.index.as_ref().map_or_default(|index| format!(" {}", option("--index", index)));
         return Err(bad_body(format!(
             "the pool already has an adjustment of {} on {day} ({}); remove it first, and then enter the sum of both: \
              quartermaster usage adjust --day {day} {}{index} --undo --reason TEXT",

@@ -32,7 +32,7 @@ pub(in crate::native) fn value(column: &'static str, value: impl ToString) -> Ce
 
 /// Like [`value`], but leaves the cell empty for `None`.
 pub(in crate::native) fn maybe(column: &'static str, value: Option<impl ToString>) -> Cell {
-    (column, value.map(|value| value.to_string()).unwrap_or_default())
+    (column, value.map_or_default(|value| value.to_string()))
 }
 
 /// Returns the cells that say how far a row can be relied on.

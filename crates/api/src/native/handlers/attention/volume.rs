@@ -83,8 +83,8 @@ pub(super) fn more_volume(state: &State, topic: Topic, name: &str, need: Need) -
 
 /// Returns the command that shows what has used the volume of a pool or, without one, of all pools.
 pub(super) fn top_consumers(pool: Option<&Pool>, day: Option<Day>) -> String {
-    let pool = pool.map(|pool| format!(" {}", option("--pool", &pool.name))).unwrap_or_default();
-    let day = day.map(|day| format!(" --day {day}")).unwrap_or_default();
+    let pool = pool.map_or_default(|pool| format!(" {}", option("--pool", &pool.name)));
+    let day = day.map_or_default(|day| format!(" --day {day}"));
     format!("usage history --top{pool}{day}")
 }
 

@@ -99,7 +99,7 @@ impl Properties {
             Event::UserPut { name, user } => Properties::new(Kind::User, name)
                 .names("roles", &user.roles)
                 .text("account", if user.disabled { "disabled" } else { "enabled" })
-                .text("slave", user.slave.as_deref().map(pattern::written).unwrap_or_default()),
+                .text("slave", user.slave.as_deref().map_or_default(pattern::written)),
             Event::UserBound { name, source } => {
                 standalone(name).text("source", source.as_deref().unwrap_or("removed"))
             }
@@ -197,8 +197,8 @@ fn correction(event: &UsageCorrected, removed: &'static str, state: &State) -> P
 
     standalone(&listed("usage of", slaves.iter()).unwrap_or_else(|| "usage".to_owned()))
         .text(removed, if event.set.is_none() && event.move_to.is_none() { "removed" } else { "" })
-        .text("set to", event.set.map(quantity::human).unwrap_or_default())
-        .text("moved to", event.move_to.map(|pool| pool_name(Some(pool))).unwrap_or_default())
+        .text("set to", event.set.map_or_default(quantity::human))
+        .text("moved to", event.move_to.map_or_default(|pool| pool_name(Some(pool))))
         .text("on", days.unwrap_or_default())
         .text("reported", quantity::human(reported))
         .names("in", event.usage.iter().map(|(one, _)| one.pool).collect::<BTreeSet<_>>().into_iter().map(pool_name))

@@ -176,7 +176,7 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
 
             for (_, text) in &mut period {
                 let end = (index..texts.len()).find(|next| !texts[*next].contains(&*text));
-                let until = end.map(|end| format!(" until {}", time(comparisons[end].from))).unwrap_or_default();
+                let until = end.map_or_default(|end| format!(" until {}", time(comparisons[end].from)));
                 *text = format!("from {}{until}, {text}", time(from));
             }
             if let Some((_, first)) = period.first_mut()

@@ -157,12 +157,12 @@ pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
         borrow_ms: request.borrow_ms,
     };
 
-    let before = call.view().state.seats.rules.get(name.as_str()).map(|rules| named(rules)).unwrap_or_default();
+    let before = call.view().state.seats.rules.get(name.as_str()).map_or_default(|rules| named(rules));
     let order = sharing::requested_order(request.order)?;
     let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes), order };
     let reply = call.submit(Command::Seat(command), &body).await?;
     let state = &reply.view.state;
-    let after = state.seats.rules.get(name.as_str()).map(|rules| named(rules)).unwrap_or_default();
+    let after = state.seats.rules.get(name.as_str()).map_or_default(|rules| named(rules));
     Ok(warn_of_unknown(one(state, &name)?, state, after.difference(&before)))
 }
 

@@ -95,7 +95,7 @@ fn of_verdict<'a>(name: &str, source: &'a Source, now: Moment) -> Vec<Finding<'a
     if verdict.violation {
         return vec![worded(fact(kinds::SOURCE_VIOLATION, name), "ask the vendor to reset the warnings", move || {
             let cause = verdict.warnings.iter().find(|one| one.limit.is_some_and(|limit| one.count >= limit));
-            let cause = cause.map(|warnings| format!(": {}", warnings_text(warnings))).unwrap_or_default();
+            let cause = cause.map_or_default(|warnings| format!(": {}", warnings_text(warnings)));
             format!("the server is in violation of its license{cause}")
         })];
     }

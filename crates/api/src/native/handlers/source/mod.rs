@@ -92,7 +92,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         None if report.problem.is_none() => Some(Default::default()),
         sent => sent,
     };
-    let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
+    let previous = stored.map_or_default(|stored| Arc::clone(&stored.verdict));
     let verdict = verdict.map(verdict::stored).filter(|new| *new != *previous);
 
     let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders: None };

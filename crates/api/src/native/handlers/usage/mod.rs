@@ -263,7 +263,7 @@ fn record_metrics(group: &[CountedReport<'_>], pool: Option<&Name>, metrics: &Re
     let bytes = group.iter().map(|counted| counted.bytes).sum();
     if bytes > 0 {
         metrics.record_bytes(group[0].pool, bytes, || {
-            (group[0].stack.to_string(), pool.map(ToString::to_string).unwrap_or_default())
+            (group[0].stack.to_string(), pool.map_or_default(ToString::to_string))
         });
     }
 }

@@ -513,7 +513,7 @@ fn replace(
         }
 
         let amounts = |correction: &Correction| Vec::from_iter(correction.effects().map(|one| (one.target, one.bytes)));
-        if usage.day < state.calendar.oldest() && old.as_deref().map(amounts).unwrap_or_default() != amounts(&new) {
+        if usage.day < state.calendar.oldest() && old.as_deref().map_or_default(amounts) != amounts(&new) {
             state.accounting.revised_days.insert(usage.day, event.author.at);
         }
         state.accounting.corrections.insert(Arc::new(new));

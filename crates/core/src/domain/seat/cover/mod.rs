@@ -300,7 +300,7 @@ pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> 
 fn held_by_others(state: &State, holds: &Holds, session: &Session) -> Amount {
     let of_license = |license: &License| {
         let own = holds.active.get(&(session.seat_type.clone(), session.id, license.id));
-        holds.used(&session.seat_type, license.id).minus(own.map(|hold| hold.amount).unwrap_or_default())
+        holds.used(&session.seat_type, license.id).minus(own.map_or_default(|hold| hold.amount))
     };
     of_type(state, &session.seat_type, LicenseStatus::Valid).map(of_license).fold(Amount::default(), Amount::plus)
 }

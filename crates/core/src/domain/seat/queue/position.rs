@@ -44,7 +44,7 @@ fn obstacle<'a>(choice: &Choice<'_>, user: &'a Name, waiter: &'a Waiter) -> Opti
 /// Returns what the queue would do next. With `Moment(0)` as the time, the last figures from another license server
 /// count as current until an event records their expiry.
 fn current_choice<'a>(seats: &'a Seats, seat_type: &Name) -> Choice<'a> {
-    seats.types.get(seat_type).map(|definition| choose(seats, definition, Moment(0))).unwrap_or_default()
+    seats.types.get(seat_type).map_or_default(|definition| choose(seats, definition, Moment(0)))
 }
 
 /// Returns an entry's one-based position in its queue. This visits the waiting users, but not their jobs.

@@ -239,7 +239,7 @@ fn unused_names(filter: &Filter<'_>, usage: &[(SlaveDay, u64)]) -> Result<Vec<St
     let unused = filter.prefixes.iter().filter(|prefix| !used.iter().any(|slave| slave.starts_with(**prefix)));
     names.extend(unused.map(|prefix| format!("{prefix}*")));
 
-    let place = filter.pool.map(|pool| format!(" in pool {pool}")).unwrap_or_default();
+    let place = filter.pool.map_or_default(|pool| format!(" in pool {pool}"));
     if usage.is_empty() {
         return Err(bad_body(format!("{} had no usage{place} on those days", truncate(&names.join(", ")))));
     }
