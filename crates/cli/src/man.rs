@@ -78,7 +78,7 @@ fn add_text(page: &mut Roff, text: &str) {
         match line.strip_suffix(':') {
             Some(heading) if !is_indented => page.control("SH", [heading.to_uppercase().as_str()]),
             _ if line.is_empty() => page.control("PP", []),
-            _ => page.text([roman(line.strip_prefix("  ").unwrap_or(line))]),
+            _ => page.text([roman(line.trim_prefix("  "))]),
         };
     }
     if is_verbatim {

@@ -153,7 +153,7 @@ pub fn is_blank_toml(text: &str) -> bool {
 /// Like [`literal_name_warning`], for a slave. A single `*` at the end of its name does make it a pattern.
 #[must_use]
 pub fn slave_name_warning(name: &str) -> Option<String> {
-    let prefix = name.strip_suffix('*').unwrap_or(name);
+    let prefix = name.trim_suffix('*');
     if prefix.contains(['*', '?', '[']) {
         Some(format!("`{name}` contains a wildcard that is matched literally; only a final `*` has a special meaning"))
     } else {

@@ -151,7 +151,7 @@ async fn play(cluster: Cluster, transcript: &str, lags: bool) -> Playback {
     let mut player = Player { cluster, previous, token: String::new(), functions: Vec::new(), exchanges: Vec::new() };
     let mut text = String::new();
     for block in transcript.split_inclusive("===\n") {
-        text.push_str(&player.play(block.strip_suffix("===\n").unwrap_or(block)).await);
+        text.push_str(&player.play(block.trim_suffix("===\n")).await);
     }
     Playback { text, exchanges: player.exchanges }
 }

@@ -51,7 +51,7 @@ pub(super) fn parse(page: &str) -> Vec<Step> {
             // A block in a list is indented.
             let indent = &line[..line.len() - line.trim_start().len()];
             let body = lines.by_ref().take_while(|line| line.trim() != "```");
-            let body: Vec<&str> = body.map(|line| line.strip_prefix(indent).unwrap_or(line)).collect();
+            let body: Vec<&str> = body.map(|line| line.trim_prefix(indent)).collect();
 
             match std::mem::replace(&mut next_block, Block::Plain) {
                 Block::File(name) => steps.push(Step::File { name, content: body.join("\n") + "\n" }),

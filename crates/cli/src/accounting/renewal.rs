@@ -37,7 +37,7 @@ pub(crate) struct RenewalsCommand {
 }
 
 fn parse_days(text: &str) -> Result<u32, &'static str> {
-    text.strip_suffix('d').unwrap_or(text).parse().map_err(|_not_a_number| "expected a number of days, such as 90")
+    text.trim_suffix('d').parse().map_err(|_not_a_number| "expected a number of days, such as 90")
 }
 
 impl RenewalsCommand {

@@ -79,7 +79,7 @@ pub const FEATURES: [&str; 15] = [
 /// Returns an error if the input does not follow the format.
 pub fn parse(text: &str) -> Result<Envelope, LicenseError> {
     let trimmed = text.trim_end_matches(['\n', '\r', ' ', '\0']);
-    let mut lines = trimmed.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
+    let mut lines = trimmed.split('\n').map(|line| line.trim_suffix('\r'));
     if lines.next() != Some(BEGIN) {
         return Err(unreadable(format!("the first line is not `{BEGIN}`")));
     }

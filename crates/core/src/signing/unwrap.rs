@@ -113,7 +113,7 @@ fn joined_lines(text: &str) -> String {
     let mut joined = String::new();
     for mut line in text.lines() {
         while is_mostly_quoted && let Some(rest) = line.trim_start().strip_prefix('>') {
-            line = rest.strip_prefix(' ').unwrap_or(rest);
+            line = rest.trim_prefix(' ');
         }
         joined.push_str(line);
     }

@@ -236,7 +236,7 @@ impl<'a> Reading<'a> {
     /// Adds the line at `offset` to its log's summary, and counts it unless it is a duplicate or is skipped.
     fn add_line(&mut self, cursor: &mut Cursor<'_>, raw: &[u8], offset: u64) {
         // An editor may have added a byte order mark and carriage returns.
-        let text = raw.strip_prefix(b"\xef\xbb\xbf").unwrap_or(raw).trim_ascii_end();
+        let text = raw.trim_prefix(b"\xef\xbb\xbf").trim_ascii_end();
         let (at_ms, series, bytes) = match Line::parse(text) {
             Line::Usage { at_ms, series, bytes } => (at_ms, self.sums.series(series), bytes),
             Line::Other => return,

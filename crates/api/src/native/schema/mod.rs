@@ -28,7 +28,7 @@ pub fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, BadRequest> {
 /// # Errors
 /// Fails if the body is not JSON, or does not fit the type.
 pub fn read_bounded<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, BadRequest> {
-    let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
+    let body = body.trim_prefix(b"\xef\xbb\xbf");
     if body.trim_ascii_start().starts_with(b"[") {
         // Otherwise serde would accept an array as an object whose fields are all optional.
         return Err(BadRequest::BadBody { what: "expected a JSON object, found an array".to_owned() });

@@ -18,7 +18,7 @@ const HYPHENS: [usize; 4] = [8, 12, 16, 20];
 fn uuid(id: &str) -> Option<String> {
     let id = id.trim();
     let bare = id.strip_prefix('{').and_then(|id| id.strip_suffix('}')).unwrap_or(id);
-    let bare = bare.strip_prefix("urn:uuid:").unwrap_or(bare);
+    let bare = bare.trim_prefix("urn:uuid:");
 
     let digits: String =
         bare.chars().filter(|letter| *letter != '-').map(|letter| letter.to_ascii_lowercase()).collect();

@@ -25,7 +25,7 @@ pub const NO_WATCHES: &str = "-----.-----";
 /// Returns the hash in an epoch's name, as `PATHS.DIRECTORIES`.
 #[must_use]
 pub fn of(epoch: &str) -> Option<&str> {
-    let name = epoch.strip_prefix(EPOCH_PREFIX).unwrap_or(epoch);
+    let name = epoch.trim_prefix(EPOCH_PREFIX);
     let (hash, _id) = name.rsplit_once('.')?;
     let (paths, directories) = hash.split_once('.')?;
     (paths.len() == PART_CHARS && directories.len() == PART_CHARS).then_some(hash)
@@ -46,7 +46,7 @@ pub fn may_overlap(left: &str, right: &str) -> bool {
 /// Returns the beginning of an epoch's id.
 #[must_use]
 pub fn lineage(epoch: &str) -> Option<&str> {
-    let name = epoch.strip_prefix(EPOCH_PREFIX).unwrap_or(epoch);
+    let name = epoch.trim_prefix(EPOCH_PREFIX);
     name.rsplit('.').next()?.get(..LINEAGE_CHARS)
 }
 
