@@ -52,7 +52,7 @@ fn generate_manual() {
             continue;
         }
 
-        let link = line.strip_prefix("- [").and_then(|rest| rest.strip_suffix(')')?.split_once("]("));
+        let link = line.strip_circumfix("- [", ')').and_then(|link| link.split_once("]("));
         let (title, target) = link.unwrap_or_else(|| panic!("expected `- [TITLE](PATH)` in docs/SUMMARY.md: {line}"));
         let path = target.strip_prefix("../").map_or_else(|| format!("docs/{target}"), str::to_owned);
         contents.push(format!("ManualEntry {{ part: {part:?}, title: {title:?}, path: {path:?} }}"));

@@ -68,5 +68,5 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
 
 /// Strips the quotes from a tag. Weak tags are accepted, because a proxy that compresses a response weakens its tag.
 fn unquoted(tag: &str) -> Option<&str> {
-    tag.trim_prefix("W/").strip_prefix('"')?.strip_suffix('"')
+    tag.trim_prefix("W/").strip_circumfix('"', '"')
 }

@@ -11,7 +11,7 @@ use super::tokens::{record, use_token};
 
 /// Returns the labels of each series, as `KIND:NAME TOPIC`. The lack of any backup is left out.
 fn series(metrics: &str) -> Vec<String> {
-    let lines = metrics.lines().filter_map(|line| line.strip_prefix("quartermaster_attention{")?.strip_suffix("} 1"));
+    let lines = metrics.lines().filter_map(|line| line.strip_circumfix("quartermaster_attention{", "} 1"));
     let labels = |line: &str| {
         let [_, kind, _, name, _, topic, _] = line.split('"').collect::<Vec<_>>()[..] else { panic!("{line}") };
         format!("{kind}:{name} {topic}")

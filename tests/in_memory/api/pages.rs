@@ -11,7 +11,7 @@ fn listed(dialect: &str) -> BTreeSet<(String, String)> {
     let text = std::fs::read_to_string(&page).unwrap_or_else(|error| panic!("{}: {error}", page.display()));
     let cells = |line: &str| {
         let mut cells = line.strip_prefix("| ")?.split(" | ");
-        let (method, path) = (cells.next()?, cells.next()?.strip_prefix('`')?.strip_suffix('`')?);
+        let (method, path) = (cells.next()?, cells.next()?.strip_circumfix('`', '`')?);
         let known = ["GET", "PUT", "POST", "DELETE"].contains(&method) && path.starts_with('/');
         known.then(|| (method.to_owned(), path.to_owned()))
     };

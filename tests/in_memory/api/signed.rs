@@ -54,7 +54,7 @@ fn signed(format: Format, key: &SigningKey, claims: &str) -> String {
 
 fn elastic_license(claims: &str) -> String {
     let document = signed(Format::Elastic, &rsa(), claims);
-    let inner = document.trim_end().strip_prefix("{\"license\":").and_then(|rest| rest.strip_suffix('}'));
+    let inner = document.trim_end().strip_circumfix("{\"license\":", '}');
     inner.expect("is one license").to_owned()
 }
 

@@ -71,7 +71,7 @@ fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
     let dot = original.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0).unwrap_or(original.len());
     let (stem, extension) = original.split_at(dot);
     let has_number_between = |before: &[u8], after: &[u8]| -> bool {
-        let rest = name.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
+        let rest = name.strip_circumfix(before, after);
         rest.is_some_and(|rest| {
             rest.iter().any(u8::is_ascii_digit)
                 && rest.iter().all(|byte| byte.is_ascii_digit() || b".-_T:".contains(byte))
@@ -124,7 +124,7 @@ impl Naming {
         let name = name.as_bytes();
         let log = log.as_bytes();
         let Some(dot) = log.iter().rposition(|byte| *byte == b'.') else { return Naming::Usual };
-        let inserted = name.strip_prefix(&log[..=dot]).and_then(|rest| rest.strip_suffix(&log[dot..]));
+        let inserted = name.strip_circumfix(&log[..=dot], &log[dot..]);
         let is_number =
             inserted.is_some_and(|text| text.len() <= MAX_WORKER_DIGITS && text.iter().all(u8::is_ascii_digit));
         if is_number && !name.starts_with(log) { Naming::InnerNumber } else { Naming::Usual }

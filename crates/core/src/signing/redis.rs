@@ -46,7 +46,7 @@ const SIGNATURE_BYTES: usize = 64;
 /// Parses a document.
 pub(super) fn parse(text: &str) -> Result<Envelope, LicenseError> {
     let text = text.replace("\\r", "\r").replace("\\n", "\n");
-    let inner = text.trim().strip_prefix(BEGIN).and_then(|rest| rest.strip_suffix(END));
+    let inner = text.trim().strip_circumfix(BEGIN, END);
     let inner = inner.ok_or_else(|| unreadable(format!("the license is not enclosed in `{BEGIN}` and `{END}`")))?;
     let inner: String = inner.chars().filter(|letter| !letter.is_ascii_whitespace()).collect();
     let bytes = STANDARD.decode(&inner).map_err(|error| unreadable(format!("invalid base64: {error}")))?;

@@ -146,7 +146,7 @@ fn client_requests() -> BTreeSet<String> {
     for file in files(CLIENT_TABLES, ".rs") {
         for (method, rest) in file.text.split("Request::").filter_map(|call| call.split_once("([")) {
             let segments = rest.split(']').next().unwrap_or_default().split(", ");
-            let path: Vec<&str> = segments.filter_map(|segment| segment.strip_prefix('"')?.strip_suffix('"')).collect();
+            let path: Vec<&str> = segments.filter_map(|segment| segment.strip_circumfix('"', '"')).collect();
             requests.insert(format!("{} {}", method.to_uppercase(), path.join("/")));
         }
     }

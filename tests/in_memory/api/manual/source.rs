@@ -50,10 +50,10 @@ pub(super) fn comment(file: &str, item: &str, member: &str) -> String {
 /// evaluated in seconds. Panics on anything else.
 pub(super) fn evaluate(code: &str, expression: &str) -> u64 {
     let expression = expression.trim().trim_end_matches(" as usize");
-    if let Some(seconds) = expression.strip_prefix(FROM_SECONDS).and_then(|rest| rest.strip_suffix(')')) {
+    if let Some(seconds) = expression.strip_circumfix(FROM_SECONDS, ')') {
         return evaluate(code, seconds);
     }
-    if let Some(hours) = expression.strip_prefix(FROM_HOURS).and_then(|rest| rest.strip_suffix(')')) {
+    if let Some(hours) = expression.strip_circumfix(FROM_HOURS, ')') {
         return evaluate(code, hours) * 3_600;
     }
     if expression == "DAY_MS" {

@@ -165,7 +165,7 @@ fn heading(counts: &str) -> Option<Heading> {
         let (_unit, rest) = rest.split_once(' ')?;
         if rest == ending { number.parse::<u64>().ok() } else { None }
     };
-    let (issued, used) = counts.strip_prefix('(')?.strip_suffix(')')?.split_once(';')?;
+    let (issued, used) = counts.strip_circumfix('(', ')')?.split_once(';')?;
     Some(Heading::Counted { issued: total(issued, "issued")?, used: total(used, "in use")? })
 }
 

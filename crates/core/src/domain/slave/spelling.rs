@@ -17,7 +17,7 @@ const HYPHENS: [usize; 4] = [8, 12, 16, 20];
 /// Returns a UUID in lower case with hyphens, or `None` if `id` is not a UUID.
 fn uuid(id: &str) -> Option<String> {
     let id = id.trim();
-    let bare = id.strip_prefix('{').and_then(|id| id.strip_suffix('}')).unwrap_or(id);
+    let bare = id.strip_circumfix('{', '}').unwrap_or(id);
     let bare = bare.trim_prefix("urn:uuid:");
 
     let digits: String =
