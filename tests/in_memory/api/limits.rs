@@ -56,7 +56,7 @@ async fn read(stream: &mut TcpStream) -> String {
     if let Err(error) = end {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{error}");
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy_owned(bytes)
 }
 
 /// Short deadlines, so that the tests are short.

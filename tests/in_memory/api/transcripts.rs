@@ -129,7 +129,7 @@ async fn an_anonymous_report_names_no_user_whatever_the_journal_contains() {
             let records =
                 text.lines().filter(|line| line.starts_with("record ")).filter_map(|line| line.rsplit(' ').next());
             let records = records.filter_map(|record| STANDARD.decode(record).ok()).collect::<Vec<_>>().concat();
-            let text = if name == "journal.txt" { String::from_utf8_lossy(&records).into_owned() } else { text };
+            let text = if name == "journal.txt" { String::from_utf8_lossy_owned(records) } else { text };
 
             let mut words = text.split(|letter: char| !letter.is_alphanumeric() && !"-_@".contains(letter));
             assert_eq!(words.find(|word| users.contains(*word)), None, "{name} of {}", dialect.display());

@@ -236,7 +236,7 @@ impl Node {
 
     /// Returns the whole log, including that of earlier starts.
     pub(crate) fn log_text(&self) -> String {
-        fs::read(&self.log).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        fs::read(&self.log).map_or_default(String::from_utf8_lossy_owned)
     }
 
     /// Returns the current length of the log, for reading only what comes after it.

@@ -61,7 +61,7 @@ pub(super) fn open_meter(config: &AgentConfig) -> Result<(Meter, String), AgentE
     meter.configure_slave(config.slave.as_deref(), &config.host, is_new).map_err(failed)?;
     meter.retire_former_slaves(now_ms())?;
 
-    let id = id.map_or_else(|| meter.state().slave.clone(), |id| String::from_utf8_lossy(&id).into_owned());
+    let id = id.map_or_else(|| meter.state().slave.clone(), String::from_utf8_lossy_owned);
     Ok((meter, id))
 }
 

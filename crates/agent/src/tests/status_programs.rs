@@ -196,7 +196,7 @@ fn splice(sample: &str, edits: &[(Index, usize, Index, usize)]) -> String {
         let end = bytes.len().min(at + removed);
         drop(bytes.splice(at..end, sample.bytes().skip(from).take(*added)));
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy_owned(bytes)
 }
 
 proptest! {

@@ -101,8 +101,7 @@ impl Prometheus {
         std::fs::write(&file, test.to_string()).expect("the file is writable");
         let output = std::process::Command::new("promtool").args(["test", "rules"]).arg(file.path()).output();
         let output = output.expect("promtool starts");
-        (!output.status.success())
-            .then(|| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+        (!output.status.success()).then(|| String::from_utf8_lossy_owned([output.stdout, output.stderr].concat()))
     }
 
     fn take_series(&mut self) -> Vec<Value> {

@@ -177,7 +177,7 @@ impl StatusProgram {
             }
             RunError::Start(..) | RunError::Wait(..) => ReadError::new(SourceProblem::Error, error.to_string()),
         })?;
-        Ok((exit, String::from_utf8_lossy(&output).into_owned()))
+        Ok((exit, String::from_utf8_lossy_owned(output)))
     }
 
     /// Adds the expiry dates if they take a separate run. If that fails, the previous dates are used. Returns false if there
