@@ -36,6 +36,7 @@ fn unpack(packed: &[u8], limit: usize) -> Result<Vec<u8>, BadRequest> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::Write as _;
 
     use flate2::Compression;
@@ -69,7 +70,7 @@ mod tests {
     fn truncated_or_invalid_gzip_is_rejected() {
         let text = packed([b"{}".to_vec()]);
         for wrong in [&text[..text.len() - 1], b"{}", &[&text[..], b"{}"].concat()[..]] {
-            assert!(matches!(unpack(wrong, 100), Err(BadRequest::BadBody { .. })), "{wrong:?}");
+            assert_matches!(unpack(wrong, 100), Err(BadRequest::BadBody { .. }), "{wrong:?}");
         }
     }
 }

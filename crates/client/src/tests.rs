@@ -1,5 +1,6 @@
 //! Tests of the client with nodes that are down, hang or refuse requests.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use quartermaster_testkit::{MockServer, Reaction, Response, free_address};
@@ -96,7 +97,7 @@ async fn a_short_timeout_is_shared_between_the_nodes() {
 async fn no_attempt_starts_just_before_the_deadline() {
     let (first, second) = (MockServer::scripted([no_leader()]), MockServer::scripted([success()]));
     let error = client(&[&first.url, &second.url], 50).send(Request::get(["pools"])).await.expect_err("no time");
-    assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
+    assert_matches!(error, ClientError::NotServed { .. });
     assert!(second.requests().is_empty());
 }
 
@@ -109,13 +110,13 @@ async fn the_error_says_whether_a_write_may_have_been_done() {
 
     let refusing = MockServer::scripted([no_leader()]);
     let error = client(&[&refusing.url], 2_000).send(Request::delete(["pools", "a"])).await.expect_err("no leader");
-    assert!(matches!(error, ClientError::NotServed { ref tried, .. } if tried[0].why == "no leader"), "{error:?}");
+    assert_matches!(error, ClientError::NotServed { ref tried, .. } if tried[0].why == "no leader");
 
     let dropping = MockServer::scripted([Reaction::Close]);
     let error = client(&[&dropping.url], 2_000).send(Request::delete(["pools", "a"])).await.expect_err("no answer");
-    assert!(matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 11), "{error:?}");
+    assert_matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 11);
     let error = client(&[&dropping.url], 2_000).send(Request::get(["pools"])).await.expect_err("no answer");
-    assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
+    assert_matches!(error, ClientError::NotServed { .. });
 }
 
 #[tokio::test]
@@ -131,10 +132,7 @@ async fn a_refusal_is_not_retried() {
 async fn retry_after_is_honored() {
     let node = MockServer::scripted([retry_later(), success()]);
     let error = client(&[&node.url], 2_000).send(Request::get(["pools"])).await.expect_err("not within the time");
-    assert!(
-        matches!(error, ClientError::NotServed { retry_after: Some(wait), .. } if wait.as_secs() == 60),
-        "{error:?}"
-    );
+    assert_matches!(error, ClientError::NotServed { retry_after: Some(wait), .. } if wait.as_secs() == 60);
     assert_eq!(node.requests().len(), 1);
 }
 
@@ -154,7 +152,7 @@ async fn names_are_encoded_and_credentials_go_into_a_header_only() {
 #[test]
 fn invalid_addresses_are_rejected() {
     for node in ["", "ftp://a", "http://", "http://u:p@a:1", "https://:80"] {
-        assert!(matches!(Client::new(ClientConfig::new([node])), Err(ClientError::Config(_))), "{node}");
+        assert_matches!(Client::new(ClientConfig::new([node])), Err(ClientError::Config(_)), "{node}");
     }
     assert!(Client::new(ClientConfig::new(Vec::<String>::new())).is_err());
     let client = Client::new(ClientConfig::new(["n1:8089"])).expect("https is meant");
@@ -244,7 +242,7 @@ async fn journal_requests_include_the_cluster_id() {
     let mut journal = client(&[&node.url], 2_000).journal(0, 10);
     assert_eq!(journal.next().await.expect("a record").len(), 1);
     let error = journal.next().await.expect_err("the cluster was restored");
-    assert!(matches!(&error, ClientError::Refused { error, .. } if error.code == "another_cluster"), "{error:?}");
+    assert_matches!(&error, ClientError::Refused { error, .. } if error.code == "another_cluster");
     let requests = node.requests();
     assert!(
         !requests[0].target.contains("cluster=")
@@ -262,10 +260,10 @@ async fn as_of_queries_skip_nodes_that_ignore_at() {
     let (old, new) = (MockServer::scripted([respond(404, ""), success()]), MockServer::scripted([as_of]));
     for _ in 0..2 {
         let refused = client(&[&old.url], 60_000).at(7).send(Request::get(["pools"])).await;
-        assert!(matches!(refused, Err(ClientError::NotServed { .. })), "{refused:?}");
+        assert_matches!(refused, Err(ClientError::NotServed { .. }));
     }
     let both = client(&[&old.url, &new.url], 60_000).at(7);
-    assert!(matches!(both.send(Request::delete(["pools", "web"])).await, Err(ClientError::Config(_))));
+    assert_matches!(both.send(Request::delete(["pools", "web"])).await, Err(ClientError::Config(_)));
     assert_eq!(old.requests().len(), 2, "it is asked once each time, and would have deleted the pool");
     assert_eq!(both.send(Request::get(["pools"])).await.expect("a response").node, new.url);
     assert_eq!(both.answered_as_of(), Some(AsOf { record: 7, time: "then".to_owned() }));
@@ -291,8 +289,9 @@ async fn refusals_are_parsed_with_their_numbers() {
         r#"{"error":{"code":"quota_beyond_stack","message":"no room","numbers":{"asked_bytes":9,"free_bytes":4}}}"#;
     let node = MockServer::scripted([respond(409, FULL)]);
     let error = client(&[&node.url], 20_000).pool("web").await.expect_err("refused");
-    assert!(
-        matches!(error.refusal(), Some(types::Refusal::QuotaBeyondStack { asked_bytes: 9, free_bytes: 4, .. })),
+    assert_matches!(
+        error.refusal(),
+        Some(types::Refusal::QuotaBeyondStack { asked_bytes: 9, free_bytes: 4, .. }),
         "{error:?}"
     );
 }
@@ -371,7 +370,7 @@ async fn a_foreign_404_is_final_only_before_a_node_has_responded() {
     let client = client(&[&proxy.url], 60_000);
 
     let error = client.send(Request::post(["pools"])).await.unwrap_err();
-    assert!(matches!(error, ClientError::Refused { status: 404, .. }), "{error:?}");
+    assert_matches!(error, ClientError::Refused { status: 404, .. });
     assert!(error.may_have_been_done() && error.node_status().is_none());
 
     for _ in 0..2 {
@@ -424,6 +423,6 @@ async fn a_maintenance_page_is_no_success() {
     for body in ["<b>maintenance</b>", "OK", ""] {
         let proxy = MockServer::scripted([Reaction::respond(200, body)]);
         let error = client(&[&proxy.url], 60_000).logout().await.unwrap_err();
-        assert!(matches!(error, ClientError::Strange { .. }), "{error:?}");
+        assert_matches!(error, ClientError::Strange { .. });
     }
 }

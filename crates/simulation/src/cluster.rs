@@ -1,6 +1,7 @@
 //! The real API and rules, in memory and on a clock that the simulation moves. Replication has its own tests, so here a
 //! cluster is one ledger that is either available or not.
 
+use std::assert_matches;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -110,7 +111,7 @@ impl Cluster {
             ..world::restore()
         };
         let outcome = self.replica.submit(system(), None, Command::RestoreCluster(Box::new(restore))).outcome;
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
         self.start();
     }
 

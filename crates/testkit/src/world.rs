@@ -1,5 +1,6 @@
 //! A ledger for tests, with a calendar without time zones, sample licenses, and sequential intent ids.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -107,7 +108,7 @@ impl World {
         let mut world = World::under(rules);
         let outcome = world
             .run(world.admin(), Command::InstallLicense { license: Box::new(license("main", bytes)), replaced: None });
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
         world
     }
 

@@ -1,5 +1,7 @@
 //! An as-of query returns the response that was given at that time, and every record can be explained.
 
+use std::assert_matches;
+
 use hyper::HeaderMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -124,7 +126,7 @@ impl World {
             }
         };
         let status = self.write(method, &path, body.as_str().map_or_else(|| body.to_string(), str::to_owned)).await;
-        assert!(matches!(status, 200..300 | 404 | 409 | 422), "{method} {path}: {status}");
+        assert_matches!(status, 200..300 | 404 | 409 | 422, "{method} {path}: {status}");
     }
 
     fn license(&self, number: u64) -> String {

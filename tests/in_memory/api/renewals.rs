@@ -1,5 +1,7 @@
 //! Renewals and exceeded limits, as the manual describes them: messages, forecast, previews, replays and borrowing.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::state::FIRST_RULES;
 use serde_json::{Value, json};
 
@@ -20,7 +22,7 @@ fn renewal(quota: &str, seats: u64, starts: &str) -> String {
 
 async fn post(estate: &Estate, path: &str, claims: &str) -> Value {
     let (status, text) = estate.cluster.ask_as("admin", "POST", &format!("/api/v1/{path}"), &signed(claims)).await;
-    assert!(matches!(status, 200 | 201), "{text}");
+    assert_matches!(status, 200 | 201, "{text}");
     serde_json::from_str(&text).expect("JSON")
 }
 

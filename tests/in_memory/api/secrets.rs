@@ -1,5 +1,7 @@
 //! No password, token, hash of one, or license text comes back out.
 
+use std::assert_matches;
+
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quartermaster_api::native::journal_view;
@@ -88,7 +90,7 @@ async fn viewers_get_the_license_text_where_the_vendor_api_includes_it() {
         ("POST", "/admin/license", serde_json::json!({"licenseKey": immuta}).to_string()),
     ] {
         let (status, text) = cluster.ask_as("admin", method, path, &body).await;
-        assert!(matches!(status, 200 | 201), "{path}: {status} {text}");
+        assert_matches!(status, 200 | 201, "{path}: {status} {text}");
     }
     for (path, member, document) in [("/v1/license", "license", &redis), ("/admin/license/1", "licenseKey", &immuta)] {
         let (status, text) = cluster.ask_as("ann", "GET", path, "").await;

@@ -1,5 +1,6 @@
 //! Sources with thousands of features: their holders, history and contracts.
 
+use std::assert_matches;
 use std::ops::Range;
 
 use quartermaster_core::domain::engine::record::StoredRecord;
@@ -111,5 +112,5 @@ async fn a_contract_is_one_row_and_one_warning() {
     assert_eq!(lines(&contracts[0]["short"], &["name", "peak", "after"]), ["f7 8 5"]);
     let warnings = lines(&estate.get("attention").await["items"], &["kind", "text"]);
     let warnings = Vec::from_iter(warnings.iter().filter(|line| line.starts_with("source_license")));
-    assert!(matches!(warnings[..], [only] if only.contains("299 more")), "{warnings:?}");
+    assert_matches!(warnings[..], [only] if only.contains("299 more"), "{warnings:?}");
 }

@@ -1,5 +1,7 @@
 //! Tests for what is concluded about sources: verdicts, shared licenses, and one attention item per cause.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
@@ -131,6 +133,6 @@ async fn oversized_and_ambiguous_verdicts_are_refused() {
     ] {
         let body = reading(1, &verdict).to_string();
         let (status, text) = estate.cluster.ask_as("admin", "POST", "/api/v1/sources/s/readings", &body).await;
-        assert!(matches!(status, 400 | 409), "{status} {text}");
+        assert_matches!(status, 400 | 409, "{status} {text}");
     }
 }

@@ -1,5 +1,7 @@
 //! Tests for sources: the history of readings, and attention items.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
@@ -108,7 +110,7 @@ async fn wrong_reports_are_refused() {
     ] {
         let (status, text) =
             estate.cluster.ask_as("admin", "POST", "/api/v1/sources/a/readings", &wrong.to_string()).await;
-        assert!(matches!(status, 400 | 409), "{status} {text}");
+        assert_matches!(status, 400 | 409, "{status} {text}");
     }
     estate.ask(404, "DELETE sources/a", json!({})).await;
     let user = json!({"name": "own", "password": super::fixture::PASSWORD, "roles": ["reporter"], "slave": "b"});

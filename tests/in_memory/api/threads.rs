@@ -1,5 +1,6 @@
 //! Which requests a node still serves while all of its threads for slow requests are blocked.
 
+use std::assert_matches;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::{Arc, Barrier, mpsc};
@@ -90,7 +91,7 @@ impl Node {
     fn send_with(&self, headers: &str, method: &str, path: &str, body: &str) -> Response {
         let response = exchange(self.api.address, method, path, headers, body.as_bytes());
         let response = response.unwrap_or_else(|error| panic!("{method} {path}: {error}"));
-        assert!(matches!(response.status, 200 | 201), "{method} {path}: {} {}", response.status, response.text());
+        assert_matches!(response.status, 200 | 201, "{method} {path}: {} {}", response.status, response.text());
         response
     }
 }

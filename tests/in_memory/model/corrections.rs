@@ -1,5 +1,6 @@
 //! Corrections of slaves, between midnights, late reports, late usage, deleted pools and forgotten slaves.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::command::Command;
@@ -204,7 +205,7 @@ impl Run {
         let path = format!("statement?from={}", self.pair.model.days[0].date);
         let before = self.pair.get(&path).await;
         let (status, _) = correct(&self.pair.cluster, "admin", request).await;
-        assert!(matches!(status, 200 | 400 | 404), "{request}");
+        assert_matches!(status, 200 | 400 | 404, "{request}");
         assert_eq!(self.pair.get(&path).await["pools"], before["pools"], "a repeat changes no bill: {request}");
     }
 

@@ -1,5 +1,6 @@
 //! Hostile and malformed input over a socket gets a 4xx API error or a timely close, never a 5xx, hang or panic.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -126,7 +127,7 @@ fn without_credentials_every_route_but_the_public_ones_answers_401() {
         assert_eq!(exchange(to, "GET", path, "", b"").expect("a response").status, 200, "{path}");
     }
     let metrics = exchange(to, "GET", "/metrics", "", b"").expect("a response");
-    assert!(matches!(metrics.status, 401 | 404), "metrics on the API port without credentials: {metrics:?}");
+    assert_matches!(metrics.status, 401 | 404, "metrics on the API port without credentials: {metrics:?}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Invalid and huge files and responses: memory is bounded, errors reveal no secrets, and names cannot control the
 //! terminal.
 
+use std::assert_matches;
 use std::fs;
 
 use quartermaster_testkit::Output;
@@ -44,7 +45,7 @@ fn no_command_reads_an_endless_file_to_its_end() {
     for line in READERS {
         let output = limited(&cluster, &line.replace("FILE", "/dev/zero"));
         let text = output.text();
-        assert!(matches!(output.code(), Some(1 | 2 | 6)), "{line}: {output:?}");
+        assert_matches!(output.code(), Some(1 | 2 | 6), "{line}: {output:?}");
         assert!(!text.contains("memory") && !text.contains("Usage:"), "{line}: {text}");
     }
 }

@@ -1,5 +1,6 @@
 //! Nodes killed under load: no acknowledged write is lost or counted twice, and all nodes return the same state.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -154,7 +155,7 @@ fn a_paused_leader_serves_no_stale_reads() {
         }
         Err("no".to_owned())
     });
-    assert!(matches!(counted["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{counted}");
+    assert_matches!(counted["results"][0]["status"].as_str(), Some("accepted" | "duplicate"), "{counted}");
     cluster.nodes[old].signal(Signal::CONT);
     let response = wait_for("the sleeper answers", || {
         let response = cluster.request(old, "GET", &format!("/api/v1/pools/{DEFAULT_POOL}"), b"")?;
@@ -174,11 +175,11 @@ fn without_a_quorum_nothing_is_acknowledged_and_only_stale_reads_work() {
     }
     let body = json!({"slave": "ONE", "sequence": 999, "rows": [{"bytes": 1}]}).to_string();
     let response = cluster.request(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("a response in time");
-    assert!(matches!(response.status, 503 | 504), "{response:?}");
-    assert!(matches!(response.header("quartermaster-write"), Some("not-done" | "unknown")), "{}", response.head);
+    assert_matches!(response.status, 503 | 504, "{response:?}");
+    assert_matches!(response.header("quartermaster-write"), Some("not-done" | "unknown"), "{}", response.head);
     let fresh =
         cluster.request(leader, "GET", &format!("/api/v1/pools/{DEFAULT_POOL}"), b"").expect("a response in time");
-    assert!(matches!(fresh.status, 503 | 504), "{fresh:?}");
+    assert_matches!(fresh.status, 503 | 504, "{fresh:?}");
     let stale = cluster.request(leader, "GET", &format!("/api/v1/pools/{DEFAULT_POOL}?consistency=stale"), b"");
     assert_eq!(stale.expect("a response").expect_ok("stale")["used_bytes"], 10);
     cluster.start_all();

@@ -1,5 +1,6 @@
 //! Follows a new user through `scripts/demo`: the README, the requests that the demo prints, and the tutorial's start.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs, thread};
@@ -120,7 +121,7 @@ fn paste_requests(terminal: &Terminal, screen: &str) {
         expect_reading(before);
         request.split(' ').for_each(|word| assert_contains(&write, word));
         let response = terminal.run(&write).succeeds().stdout();
-        assert!(matches!(response.lines().last(), Some("200" | "201")), "{write}: {response}");
+        assert_matches!(response.lines().last(), Some("200" | "201"), "{write}: {response}");
         after.iter().copied().for_each(expect_reading);
     }
 }

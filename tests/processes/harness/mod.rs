@@ -13,6 +13,7 @@ pub(crate) mod source_mocks;
 mod thread_checks;
 pub(crate) mod vendor_client;
 
+use std::assert_matches;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -308,7 +309,7 @@ impl Cluster {
         let body = json!({"slave": slave, "sequence": self.sequence, "rows": [{"bytes": bytes, "sourcetype": "test"}]});
         let response = self.write("POST", "/api/v1/usage", &body);
         let status = response["results"][0]["status"].as_str().unwrap_or("none");
-        assert!(matches!(status, "accepted" | "duplicate"), "{response}");
+        assert_matches!(status, "accepted" | "duplicate", "{response}");
     }
 
     /// Sends a report of many rows, each with a long name of its own.
@@ -318,7 +319,7 @@ impl Cluster {
             (0..rows).map(|row| json!({"bytes": bytes, "source": format!("source {row:060}")})).collect();
         let body = json!({"slave": slave, "sequence": self.sequence, "rows": rows});
         let response = self.write("POST", "/api/v1/usage", &body);
-        assert!(matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{response}");
+        assert_matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate"), "{response}");
     }
 
     /// Returns a license with this daily quota for the stack `enterprise`.

@@ -1,5 +1,6 @@
 //! A real agent runs a status program, and jobs queue for the seats that it reports.
 
+use std::assert_matches;
 use std::fs;
 
 use quartermaster_testkit::{Command, Signal, wait_for, wait_for_text};
@@ -129,7 +130,7 @@ fn every_run_under_nohup_has_the_same_environment() {
     job.wait().exits(3);
 
     let runs = fs::read_to_string(cluster.path("runs")).unwrap();
-    assert!(matches!(runs.lines().collect::<Vec<_>>()[..], [first, second] if first == second), "{runs}");
+    assert_matches!(runs.lines().collect::<Vec<_>>()[..], [first, second] if first == second, "{runs}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Seats while nodes die: none is granted twice or lost, a token is valid on all nodes or on none, and a queue keeps
 //! its order.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpStream};
@@ -49,7 +50,7 @@ impl Client {
         let body = json!({"type": "review", "token": true, "queue": queue, "client": key}).to_string();
 
         let response = self.retries.send(&nodes, "POST", "/api/v1/sessions", &headers, body.as_bytes());
-        assert!(matches!(response.status, 201 | 202 | 409), "{response:?}");
+        assert_matches!(response.status, 201 | 202 | 409, "{response:?}");
         (response.status, response.json())
     }
 }

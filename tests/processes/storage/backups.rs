@@ -1,5 +1,6 @@
 //! Backups, and recovering a cluster from a backup or from one surviving disk.
 
+use std::assert_matches;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -36,7 +37,7 @@ fn report(cluster: &Cluster, sequences: impl Iterator<Item = u64>) {
     for sequence in sequences {
         let body = json!({"slave": "LOAD", "sequence": sequence, "rows": [{"bytes": 1}]});
         let response = cluster.write("POST", "/api/v1/usage", &body);
-        assert!(matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{response}");
+        assert_matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate"), "{response}");
     }
 }
 

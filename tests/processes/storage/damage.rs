@@ -1,6 +1,7 @@
 //! Damaged disks: a node whose log is damaged, missing, or shorter than what the node acknowledged says so and stays
 //! down. The others go on. The documented replacement brings a node back under a new id.
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -213,7 +214,7 @@ fn the_leader_rejects_a_rolled_back_disk() {
     cluster.nodes[other].kill();
     let body = json!({"slave": "PUBLIC", "sequence": 1, "rows": [{"bytes": 1}]}).to_string();
     let response = cluster.request(leader, "POST", "/api/v1/usage", body.as_bytes()).expect("a response in time");
-    assert!(matches!(response.status, 503 | 504), "{response:?}");
+    assert_matches!(response.status, 503 | 504, "{response:?}");
     cluster.restart(other);
 
     replace(&mut cluster, victim);

@@ -1,5 +1,6 @@
 //! Nodes on a very small file system: the low-space warning, deferred merges, and dropping old days to free space.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -93,7 +94,7 @@ pub(crate) fn report(cluster: &Cluster, sequences: std::ops::Range<u64>) {
     for sequence in sequences {
         let response =
             cluster.write("POST", "/api/v1/usage", &json!({"slave": "s", "sequence": sequence, "rows": rows}));
-        assert!(matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate")), "{response}");
+        assert_matches!(response["results"][0]["status"].as_str(), Some("accepted" | "duplicate"), "{response}");
     }
 }
 

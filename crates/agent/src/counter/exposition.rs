@@ -173,6 +173,8 @@ impl<'a> Cursor<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -203,7 +205,7 @@ mod tests {
             "{\"bytes\": 1}\n",
             "Service unavailable\n",
         ] {
-            assert!(matches!(parse(text).next(), Some(Err(why)) if why.starts_with("line 1: ")), "{text}");
+            assert_matches!(parse(text).next(), Some(Err(why)) if why.starts_with("line 1: "), "{text}");
         }
     }
 }

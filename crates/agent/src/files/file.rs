@@ -408,6 +408,7 @@ fn nanos(time: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
     use std::io::Write as _;
     use std::os::unix::fs::FileExt as _;
@@ -436,20 +437,18 @@ mod tests {
         assert_eq!(compare(&reader, Some(&second)).expect("read"), Comparison::Grown(second));
 
         file.set_len(3).expect("cut");
-        assert!(
-            matches!(compare(&reader, Some(&second)).expect("read"), Comparison::Rewritten(mark) if mark.offset == 3)
-        );
+        assert_matches!(compare(&reader, Some(&second)).expect("read"), Comparison::Rewritten(mark) if mark.offset == 3);
         // The file is longer than before, but has another beginning.
         fs::write(&path, vec![b'y'; 6_000]).expect("written");
         let rewritten = compare(&reader, Some(&second)).expect("read");
-        assert!(matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 6_000));
+        assert_matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 6_000);
         // The file has the same head, but other bytes before the counted end.
         let mut same_head = vec![b'y'; 2_000];
         same_head.extend([b'z'; 8_000]);
         let before = grown(compare(&reader, None).expect("read"));
         fs::write(&path, same_head).expect("written");
         let rewritten = compare(&reader, Some(&before)).expect("read");
-        assert!(matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 10_000));
+        assert_matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 10_000);
     }
 
     #[test]
@@ -460,7 +459,7 @@ mod tests {
         let file = open(&path).expect("readable");
         let mut mark = grown(compare(&file, None).expect("read"));
         mark.created_ns = mark.created_ns.wrapping_sub(1);
-        assert!(matches!(compare(&file, Some(&mark)).expect("read"), Comparison::Rewritten(_)));
+        assert_matches!(compare(&file, Some(&mark)).expect("read"), Comparison::Rewritten(_));
     }
 
     #[test]

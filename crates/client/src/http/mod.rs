@@ -53,6 +53,7 @@ pub async fn read_body(mut response: Response, max_bytes: usize) -> Result<Vec<u
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::time::Duration;
 
     use quartermaster_testkit::{MockServer, Reaction, Response, free_address};
@@ -78,28 +79,28 @@ mod tests {
         let longer = Reaction::Truncate(Response::new(200, vec![0; 100]), 11);
         let server = MockServer::scripted([longer]);
         let response = get(&server.url).send().await.unwrap();
-        assert!(matches!(read_body(response, 10).await, Err(HttpError::TooLarge(10))));
+        assert_matches!(read_body(response, 10).await, Err(HttpError::TooLarge(10)));
 
         let in_many_chunks = fetch(Reaction::respond(200, vec![0; MAX_BYTES + 1])).await;
-        assert!(matches!(in_many_chunks, Err(HttpError::TooLarge(MAX_BYTES))));
+        assert_matches!(in_many_chunks, Err(HttpError::TooLarge(MAX_BYTES)));
     }
 
     #[tokio::test]
     async fn errors_show_whether_the_request_may_have_been_sent() {
         let fail = async |request: reqwest::RequestBuilder| HttpError::from(request.send().await.unwrap_err());
         let closed = format!("http://{}/?key=secret", free_address());
-        assert!(matches!(fail(get(&closed).header("name", "\n")).await, HttpError::InvalidRequest(_)));
+        assert_matches!(fail(get(&closed).header("name", "\n")).await, HttpError::InvalidRequest(_));
 
         let refused = fail(get(&closed)).await;
-        assert!(matches!(refused, HttpError::NotConnected(_)));
+        assert_matches!(refused, HttpError::NotConnected(_));
         assert_eq!(refused.to_string(), "connection refused");
 
         let hanging = MockServer::scripted([Reaction::Hang]);
         let timed_out = fail(get(&hanging.url).timeout(Duration::from_millis(50))).await;
-        assert!(matches!(timed_out, HttpError::Interrupted(_)));
+        assert_matches!(timed_out, HttpError::Interrupted(_));
 
         for reaction in [Reaction::Close, Reaction::Truncate(Response::new(200, "body"), 2)] {
-            assert!(matches!(fetch(reaction).await, Err(HttpError::Interrupted(_))));
+            assert_matches!(fetch(reaction).await, Err(HttpError::Interrupted(_)));
         }
     }
 

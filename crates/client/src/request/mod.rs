@@ -289,6 +289,8 @@ impl Reply {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -301,7 +303,7 @@ mod tests {
             assert_eq!(url.path(), format!("/api/v1/pools/{encoded}"));
         }
         for name in ["", ".", "..", "a\tb", "a\nb", "a\r"] {
-            assert!(matches!(Request::delete(["pools", name]).url_on(&node), Err(ClientError::Config(_))), "{name:?}");
+            assert_matches!(Request::delete(["pools", name]).url_on(&node), Err(ClientError::Config(_)), "{name:?}");
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Lapsed logins, and the life cycle of identities.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::oidc::sign_in::Holder;
 use quartermaster_core::domain::account::oidc::{Fingerprint, Identity, OidcCommand, OidcRefusal, TrustRule};
 use quartermaster_core::domain::account::user::{Actor, Right, TokenKind, UserCommand};
@@ -120,7 +122,7 @@ fn logins_and_memberships_from_rules_8_behave_as_released_until_the_next_sign_in
     assert!(is_done(&take(&mut world, &job, "mesh")) && is_done(&take(&mut world, &ann, "mesh")));
 
     as_admin(&mut world, links("eng", &[link("a"), link("b")]));
-    assert!(matches!(take(&mut world, &ann, "mesh"), Outcome::Refused(Refusal::NotAllowed { .. })));
+    assert_matches!(take(&mut world, &ann, "mesh"), Outcome::Refused(Refusal::NotAllowed { .. }));
     person(&mut world, "ann", "1", &["a"]);
     as_admin(&mut world, links("eng", &[link("a")]));
     assert!(is_done(&take(&mut world, &ann, "mesh")));
@@ -149,10 +151,10 @@ fn only_a_full_administrator_attaches_an_identity_and_never_to_the_last_one() {
     as_admin(&mut world, create_user("desk", "desk"));
 
     assert_eq!(world.run(restricted, attach("ann", "1")), Outcome::Refused(Refusal::RestrictedToken));
-    assert!(matches!(
+    assert_matches!(
         world.run(world.user("desk"), attach("ann", "1")),
         Outcome::Refused(Refusal::RightBeyondOwn { .. })
-    ));
+    );
     let last = refused(OidcRefusal::LastFullAdministrator { user: "admin".into() });
     assert_eq!(world.run(world.admin(), attach("admin", "1")), last);
 

@@ -1,5 +1,7 @@
 //! Changes that need an account seat.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{Right, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
@@ -40,7 +42,7 @@ fn full(mut world: World) -> World {
         world.run(world.admin(), command);
     }
     let outcome = world.run(world.admin(), user("cid", "admin"));
-    assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    assert_matches!(outcome, Outcome::Done(_));
     for command in [
         Command::User(group),
         Command::User(UserCommand::EditUser {
@@ -52,7 +54,7 @@ fn full(mut world: World) -> World {
         }),
     ] {
         let outcome = world.run(world.admin(), command);
-        assert!(matches!(outcome, Outcome::Done(_)), "an administrator by a group: {outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_), "an administrator by a group: {outcome:?}");
     }
     assert_eq!(world.ledger.state.accounts.seats_taken, 1);
     world
@@ -85,7 +87,7 @@ fn no_change_makes_more_ordinary_accounts_than_there_are_seats() {
         assert_eq!(world.ledger.state.accounts.seats_taken, before);
         world.run(world.admin(), Command::User(UserCommand::DeleteUser { name: "ann".into() }));
         let outcome = world.run(world.admin(), command.clone());
-        assert!(matches!(outcome, Outcome::Done(_)), "{command:?} with a free seat: {outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_), "{command:?} with a free seat: {outcome:?}");
         assert_eq!(world.ledger.state.accounts.seats_taken, 1);
         invariants::check(&world.ledger.state);
     }

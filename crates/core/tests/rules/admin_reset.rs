@@ -1,5 +1,7 @@
 //! Resetting an administrator with the operator's signed request.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{Actor, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::account::{locked_until, right};
 use quartermaster_core::domain::command::Command;
@@ -86,7 +88,7 @@ fn users_cannot_reset_an_administrator() {
     let mut world = World::new();
     let refused = |actor: Actor, world: &mut World| {
         let outcome = world.run(actor, reset(1));
-        assert!(matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. })), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. }));
     };
     refused(world.admin(), &mut world);
     create(&mut world);

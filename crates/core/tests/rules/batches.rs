@@ -1,5 +1,6 @@
 //! Dictionary-encoded report batches must give the same records and counts as unencoded reports.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::command::Command;
@@ -72,7 +73,7 @@ fn a_report_that_closes_a_gap_is_in_the_history_at_once() {
         let mut sums = Sums::default();
         let mut replayed = UsageHistory::default();
         world.ledger.apply(&stamp(world.now), [intent], |_, applied, counted| {
-            assert!(matches!(applied.record.outcome, Outcome::Done(_)), "no gap was closed");
+            assert_matches!(applied.record.outcome, Outcome::Done(_), "no gap was closed");
             live.fold_record(&applied.record, counted, &mut sums);
             replayed.fold([&applied.record]);
         });

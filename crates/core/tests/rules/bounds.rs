@@ -1,6 +1,7 @@
 //! The time that `apply` takes does not grow with the number of slaves, and overdue deadlines are handled in bounded
 //! steps.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
@@ -106,7 +107,7 @@ fn tokens(tokens: u32) -> World {
         let create =
             UserCommand::CreateToken { user, hash, kind: TokenKind::Session, label: "".into(), ttl_ms: 3_600_000 };
         let outcome = world.run(world.admin(), Command::User(create));
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
     world
 }
@@ -119,7 +120,7 @@ fn many_tokens_expire_in_bounded_steps_and_are_refused_before_that() {
     assert_eq!(world.run(overdue, Command::Mark), Outcome::Refused(Refusal::CredentialStale));
     let mut left = vec![world.ledger.state.accounts.tokens.len()];
     while let Some(applied) = world.batch(&[]).pop() {
-        assert!(matches!(applied.record.outcome, Outcome::Done(_)));
+        assert_matches!(applied.record.outcome, Outcome::Done(_));
         left.push(world.ledger.state.accounts.tokens.len());
     }
     assert_eq!(left, [1_500, 500, 0]);
@@ -193,13 +194,13 @@ fn a_replacement_is_installed_when_the_license_limit_is_reached() {
     };
     let bare = |number: usize| License { terms: vec![], ..license(&format!("license {number}"), 0) };
     for license in (2..MAX_LICENSES).map(bare).chain([issue(1), redis("first")]) {
-        assert!(matches!(install(license), Outcome::Done(_)));
+        assert_matches!(install(license), Outcome::Done(_));
     }
     let full = Outcome::Refused(Refusal::TooMany { what: Word::LICENSES, limit: MAX_LICENSES as u64 });
     assert_eq!(install(bare(0)), full);
     assert_eq!(install(redis("second")), full, "the first one would stay");
-    assert!(matches!(install(issue(2)), Outcome::Done(_)), "it supersedes the first issue");
+    assert_matches!(install(issue(2)), Outcome::Done(_), "it supersedes the first issue");
     assert_eq!(install(bare(0)), full);
-    assert!(matches!(world.run(world.admin(), instead_of(&["first"], redis("second"))), Outcome::Done(_)));
+    assert_matches!(world.run(world.admin(), instead_of(&["first"], redis("second"))), Outcome::Done(_));
     assert_eq!(world.ledger.state.licensing.licenses.len(), MAX_LICENSES);
 }

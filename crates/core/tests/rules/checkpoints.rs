@@ -1,6 +1,8 @@
 //! Golden checkpoints, which must stay loadable forever. Together with those of the releases, they contain every kind of
 //! chunk, which the replica's `tests/released.rs` checks.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::accounting::acceptance::AcceptLosses;
 use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
@@ -72,7 +74,7 @@ fn seats(world: &mut World) {
     let borrow = SeatCommand::Borrow { id: 1, for_ms: DAY_MS };
     for command in [rules, reserve, take(21), take(22), take(23), borrow] {
         let outcome = world.run(world.admin(), Command::Seat(command));
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
 }
 
@@ -91,7 +93,7 @@ fn state_under_rules_15() -> State {
     };
     let run = |world: &mut World, actor, command| {
         let outcome = world.run(actor, command);
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     };
 
     let admin = world.admin();
@@ -130,7 +132,7 @@ fn state_under_rules_16() -> State {
         CorrectUsage { usage: unpooled, set: Some(7), index: None, move_to, reason: "lost".into() },
     ] {
         let outcome = world.run(world.admin(), Command::CorrectUsage(Box::new(request)));
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
     assert!(!world.ledger.state.pools.has_warnings);
     world.ledger.state
@@ -172,7 +174,7 @@ fn state_under_rules_17() -> State {
         },
     ] {
         let outcome = world.run(world.admin(), command);
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
 
     let state = world.ledger.state;
@@ -195,7 +197,7 @@ fn state_under_rules_18() -> State {
     let acceptance = AcceptLosses { slave: "db-1".into(), days, losses, reason: "lost".into() };
     for command in [Command::CorrectUsage(Box::new(estimate)), Command::AcceptLosses(Box::new(acceptance))] {
         let outcome = world.run(world.admin(), command);
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
     world.ledger.state
 }

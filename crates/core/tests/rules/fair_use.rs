@@ -1,5 +1,6 @@
 //! Per-account limits at their boundaries. Only the offending account may be refused.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use quartermaster_core::codec;
@@ -256,7 +257,7 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
         let key = || Some(IdempotencyKey { key: "k".into(), body: [0; 32] });
         for number in 0..150 {
             let refused = run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: number, ending: None }));
-            assert!(matches!(refused, Outcome::Refused(Refusal::NotAllowed { .. })));
+            assert_matches!(refused, Outcome::Refused(Refusal::NotAllowed { .. }));
             world.run_keyed(
                 world.user("guest"),
                 key(),

@@ -1,5 +1,7 @@
 //! How long idempotency keys last when many accounts share their tables.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
@@ -66,7 +68,7 @@ fn run_fleet(world: &mut World, agents: u64, gates: u64, requests: u64) {
 
         world.now += 1;
         let outcome = send(world, &host, &turn.to_string(), command);
-        assert!(matches!(outcome, Outcome::Done(_) | Outcome::Counted(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_) | Outcome::Counted(_));
     }
 }
 
@@ -113,7 +115,7 @@ fn the_key_of_every_kind_of_report_is_honored_for_a_day_in_its_own_table() {
         assert_is_restored(&world);
 
         world.now += DAY_MS;
-        assert!(matches!(send(&mut world, "admin", "k", command.clone()), Outcome::Repeated { .. }));
+        assert_matches!(send(&mut world, "admin", "k", command.clone()), Outcome::Repeated { .. });
         world.now += 1;
         assert!(!matches!(send(&mut world, "admin", "k", command), Outcome::Repeated { .. }));
     }
@@ -194,11 +196,11 @@ fn only_a_key_from_rules_12_binds_the_arguments_of_the_query() {
     for rules in [RULES_11, RULES_12] {
         for series in [false, true] {
             let mut world = world(rules);
-            assert!(matches!(send(&mut world, "admin", "key", revoke(series)), Outcome::Done(_)));
+            assert_matches!(send(&mut world, "admin", "key", revoke(series)), Outcome::Done(_));
             world.run(system(), Command::UpgradeRules { rules: RULES_12 });
 
             let retry = send(&mut world, "admin", "key", revoke(series));
-            assert!(matches!(retry, Outcome::Repeated { .. }), "{retry:?}");
+            assert_matches!(retry, Outcome::Repeated { .. });
             let mismatch = Outcome::Refused(Refusal::IdempotencyMismatch { key: "key".into() });
             assert_eq!(
                 send(&mut world, "admin", "key", revoke(!series)),

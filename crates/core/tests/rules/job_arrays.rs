@@ -1,5 +1,7 @@
 //! Long queues of one account, and changes of the licenses while its jobs wait.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::Term;
@@ -33,7 +35,7 @@ fn an_account_can_queue_an_array_but_cannot_fill_the_queue() {
         for _ in 0..limit {
             assert!(is_done(&join_queue(&mut world, "batch")));
         }
-        assert!(matches!(join_queue(&mut world, "batch"), Outcome::Refused(Refusal::TooMany { .. })));
+        assert_matches!(join_queue(&mut world, "batch"), Outcome::Refused(Refusal::TooMany { .. }));
         assert!(is_done(&join_queue(&mut world, "admin")));
     }
 }

@@ -1,5 +1,7 @@
 //! Trust rules, group links, and signing in with an ID token.
 
+use std::assert_matches;
+
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_core::domain::account::oidc::sign_in::{Holder, MAX_JOB_LOGINS_PER_USER, SignIn};
@@ -183,7 +185,7 @@ fn an_id_token_only_signs_in_and_nothing_else_does() {
     assert_eq!(world.run(id_token, create_user("eve", "admin")), Outcome::Refused(Refusal::CredentialStale));
     for actor in [world.admin(), world.user("batch"), system()] {
         let outcome = world.run(actor, sample_commands().swap_remove(2));
-        assert!(matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. })), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. }));
     }
     assert_eq!(job(&mut with_seats(RULES_7, 1), "admin", "42"), Outcome::Refused(Refusal::CredentialStale));
 }
@@ -196,10 +198,10 @@ fn a_rule_needs_a_claim_that_tells_jobs_apart() {
         let command = trust("batch", &[TrustRule { provider: "ci".into(), claims }]);
         assert_eq!(world.run(world.admin(), command), refused(OidcRefusal::NoClaims));
     }
-    assert!(matches!(
+    assert_matches!(
         world.run(world.admin(), trust("batch", &[rule("")])),
         Outcome::Refused(Refusal::OutOfRange { .. })
-    ));
+    );
 }
 
 #[test]
@@ -210,7 +212,7 @@ fn nobody_admits_others_to_rights_that_they_lack() {
     as_admin(&mut world, create_user("desk", "desk"));
     for command in [trust("admin", &[rule("1")]), trust("batch", &[]), links("viewers", &[link("everybody")])] {
         let outcome = world.run(world.user("desk"), command.clone());
-        assert!(matches!(outcome, Outcome::Refused(Refusal::RightBeyondOwn { .. })), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Refused(Refusal::RightBeyondOwn { .. }));
         let outcome = world.run(world.user("batch"), command);
         assert_eq!(outcome, Outcome::Refused(Refusal::NotAllowed { needs: Right::ManageUsers }));
     }
@@ -313,7 +315,7 @@ fn a_person_never_takes_over_an_account() {
     let elsewhere = Identity { issuer: "https://other.example".into(), ..identity("corp", "7") };
     let outcome = sign_in(&mut world, "jane", elsewhere, Holder::Person(vec!["v".into()]));
     assert_eq!(outcome, refused(OidcRefusal::NameInUse { user: "jane".into() }));
-    assert!(matches!(person(&mut world, "system", "9", &["v"]), Outcome::Refused(Refusal::BadName { .. })));
+    assert_matches!(person(&mut world, "system", "9", &["v"]), Outcome::Refused(Refusal::BadName { .. }));
     as_admin(&mut world, disable("jane"));
     assert_eq!(person(&mut world, "jane", "7", &["v"]), refused(OidcRefusal::NotTrusted { user: "jane".into() }));
 }
@@ -332,7 +334,7 @@ fn a_person_gets_no_credential_that_outlasts_thirty_days() {
             );
         }
         let outcome = world.run(actor, create_token("jane", TokenKind::Restricted, MAX_PERSONAL_TOKEN_MS + 1));
-        assert!(matches!(outcome, Outcome::Refused(Refusal::OutOfRange { .. })));
+        assert_matches!(outcome, Outcome::Refused(Refusal::OutOfRange { .. }));
     }
     assert!(is_done(&world.run(jane, create_token("jane", TokenKind::Restricted, 30 * DAY_MS))));
 }

@@ -1,5 +1,7 @@
 //! The seats that end with a new password or a disabled user.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{Actor, Credential, TokenKind, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
@@ -124,7 +126,7 @@ fn rules_10_end_every_seat_and_remember_no_unrestricted_token() {
     let mut site = with_every_origin(RULES_10);
     let outcome = site.run(&site.password(), change_password());
     assert!(site.held().is_empty());
-    assert!(matches!(outcome.events().as_ref(), [Event::UserPut { .. }, Event::TokensEnded { .. }]), "{outcome:?}");
+    assert_matches!(outcome.events().as_ref(), [Event::UserPut { .. }, Event::TokensEnded { .. }], "{outcome:?}");
 
     let mut upgraded = with_every_origin(RULES_10);
     upgraded.run(&system(), Command::UpgradeRules { rules: RULES_11 });

@@ -1,5 +1,7 @@
 //! Installing a license instead of others.
 
+use std::assert_matches;
+
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
@@ -73,7 +75,7 @@ fn a_stack_that_loses_all_licenses_loses_its_automatic_pool() {
     install(&mut world, license("a", 100));
     install(&mut world, license("b", 100));
     let command = instead_of(&["a", "b"], seats("new", "cad", 1, 0));
-    assert!(matches!(refusal(&mut world, command.clone()), Refusal::LastLicenseOfActiveGroup { .. }));
+    assert_matches!(refusal(&mut world, command.clone()), Refusal::LastLicenseOfActiveGroup { .. });
 
     accept(&mut world, Command::ActivateGroup { group: "Free".into() });
     accept(&mut world, command);
@@ -100,14 +102,14 @@ fn a_refused_replacement_removes_nothing() {
     let mut world = with_seats(NEWEST_RULES, 4);
     let mut refuse = |names: &[&str], license: License| refusal(&mut world, instead_of(names, license));
 
-    assert!(matches!(refuse(&["seats", "gone"], new()), Refusal::NoSuchLicense { .. }));
-    assert!(matches!(refuse(&["seats"], seats("seats", "review", 4, 0)), Refusal::LicenseExists { .. }));
-    assert!(matches!(refuse(&["seats"], License { key: Some("other".into()), ..new() }), Refusal::NoSuchKey { .. }));
+    assert_matches!(refuse(&["seats", "gone"], new()), Refusal::NoSuchLicense { .. });
+    assert_matches!(refuse(&["seats"], seats("seats", "review", 4, 0)), Refusal::LicenseExists { .. });
+    assert_matches!(refuse(&["seats"], License { key: Some("other".into()), ..new() }), Refusal::NoSuchKey { .. });
     let later = License { starts: Moment(START + DAY_MS), ..new() };
-    assert!(matches!(refuse(&["seats"], later), Refusal::NotYetValid { .. }));
+    assert_matches!(refuse(&["seats"], later), Refusal::NotYetValid { .. });
 
     let mut older = with_seats(RULES_8, 4);
-    assert!(matches!(refusal(&mut older, instead_of(&["seats"], new())), Refusal::RuleBroken { .. }));
+    assert_matches!(refusal(&mut older, instead_of(&["seats"], new())), Refusal::RuleBroken { .. });
 }
 
 #[test]
@@ -117,7 +119,7 @@ fn a_future_license_replaces_only_licenses_that_are_not_valid() {
         let mut world = with_seats(rules, 4);
         install(&mut world, later("renewal"));
         let with_valid = instead_of(&["renewal", "seats"], later("corrected"));
-        assert!(matches!(refusal(&mut world, with_valid), Refusal::NotYetValid { .. }));
+        assert_matches!(refusal(&mut world, with_valid), Refusal::NotYetValid { .. });
 
         let outcome = world.run(world.admin(), instead_of(&["renewal"], later("corrected")));
         assert_eq!(is_done(&outcome), rules == RULES_13, "{outcome:?}");
@@ -136,7 +138,7 @@ fn the_same_content_with_a_trusted_key_replaces_a_distrusted_license() {
                 let mut world = with_seats(rules, 4);
                 install(&mut world, old.clone());
                 accept(&mut world, Command::TrustKey(key.clone()));
-                assert!(matches!(refusal(&mut world, command.clone()), Refusal::LicenseExists { .. }));
+                assert_matches!(refusal(&mut world, command.clone()), Refusal::LicenseExists { .. });
 
                 accept(&mut world, Command::DistrustKey { key: issuer().id });
                 let pools = world.ledger.state.pools.by_name.clone();

@@ -1,5 +1,7 @@
 //! Recording backups in the log, and restoring a cluster from one.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, ChangeSchedule, MAX_BACKUP_MS};
 use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
@@ -61,18 +63,18 @@ fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
         ttl_ms: 9 * DAY_MS,
     };
     for command in [Command::Seat(checkout), Command::Ticket(TicketCommand::Create(ticket)), Command::User(token(7))] {
-        assert!(matches!(world.run(world.admin(), command), Outcome::Done(_)));
+        assert_matches!(world.run(world.admin(), command), Outcome::Done(_));
     }
     let next = world.ledger.state.nodes.next;
 
     // The restore happens a day later. Cluster time stands still until it is applied.
     let later = world.now + DAY_MS;
     let outcome = world.run(system(), restore("another", "new-1", next, later, false));
-    assert!(matches!(outcome, Outcome::Refused(Refusal::OtherCluster { .. })), "{outcome:?}");
-    assert!(matches!(world.run(world.admin(), restore("7f4c", "x", next, later, false)), Outcome::Refused(_)));
-    assert!(matches!(world.run(system(), restore("7f4c", "new-1", next, later, false)), Outcome::Done(_)));
+    assert_matches!(outcome, Outcome::Refused(Refusal::OtherCluster { .. }));
+    assert_matches!(world.run(world.admin(), restore("7f4c", "x", next, later, false)), Outcome::Refused(_));
+    assert_matches!(world.run(system(), restore("7f4c", "new-1", next, later, false)), Outcome::Done(_));
     let again = world.run(system(), restore("7f4c", "new-1", next, later, false));
-    assert!(matches!(again, Outcome::Done(events) if events.is_empty()), "it is restored once");
+    assert_matches!(again, Outcome::Done(events) if events.is_empty(), "it is restored once");
 
     let state = &world.ledger.state;
     assert_eq!((state.cluster_id.as_str(), state.authority().as_str()), ("new-1", "7f4c"));
@@ -114,11 +116,9 @@ fn backups_do_not_overlap_and_the_newest_successful_one_counts() {
         settings: ChangeSettings { retention_days: Some(40), ..ChangeSettings::default() },
         schedule: Some(ChangeSchedule { every_ms, keep }),
     };
-    assert!(matches!(world.run(world.admin(), schedule(Some(5), None)), Outcome::Refused(Refusal::OutOfRange { .. })));
+    assert_matches!(world.run(world.admin(), schedule(Some(5), None)), Outcome::Refused(Refusal::OutOfRange { .. }));
     assert_eq!(world.ledger.state.settings.retention_days, 35, "all or nothing");
-    assert!(
-        matches!(world.run(world.admin(), schedule(Some(HOUR), Some(3))), Outcome::Done(events) if events.len() == 2)
-    );
+    assert_matches!(world.run(world.admin(), schedule(Some(HOUR), Some(3))), Outcome::Done(events) if events.len() == 2);
 
     let begin = |node| Command::Backup(BackupCommand::Begin { node });
     let began = |outcome: &Outcome| matches!(outcome, Outcome::Done(events) if !events.is_empty());
@@ -153,6 +153,6 @@ fn backups_do_not_overlap_and_the_newest_successful_one_counts() {
     assert_eq!(backups.good.as_ref().map(|good| good.seq), Some(8));
     assert_eq!(backups.last.as_ref().map(|last| (last.seq, last.ended)), Some((4, Moment(world.now))));
     let beyond = world.run(system(), end(1, 9_000, ""));
-    assert!(matches!(beyond, Outcome::Refused(Refusal::OutOfRange { .. })), "{beyond:?}");
+    assert_matches!(beyond, Outcome::Refused(Refusal::OutOfRange { .. }));
     assert!(reloaded(&world.ledger.state) == world.ledger.state);
 }

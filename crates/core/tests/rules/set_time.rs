@@ -1,5 +1,7 @@
 //! Correcting cluster time after it has followed a wrong clock.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -113,7 +115,7 @@ fn setting_time_back_revives_licenses_but_nothing_else() {
 
     // The next day is not closed yet; the one of the jump is.
     let real = START + DAY_MS + HOUR;
-    assert!(matches!(set(&mut world, real, real / DAY_MS), Outcome::Done(_)));
+    assert_matches!(set(&mut world, real, real / DAY_MS), Outcome::Done(_));
     let state = &world.ledger.state;
     assert_eq!((state.now, state.calendar.today), (Moment(real), Day(today.0 + 1)));
     assert_eq!((status(&world), quota(&world)), (LicenseStatus::Valid, 100));
@@ -182,11 +184,11 @@ fn deduplication_survives_setting_time_back() {
     let key = || Some(IdempotencyKey { key: "k".into(), body: [1; 32] });
     let command = || Command::ActivateGroup { group: "Free".into() };
     let admin = world.admin();
-    assert!(matches!(world.run_keyed(admin.clone(), key(), command()), Outcome::Done(_)));
+    assert_matches!(world.run_keyed(admin.clone(), key(), command()), Outcome::Done(_));
     set(&mut world, START + HOUR, START / DAY_MS + 1);
-    assert!(matches!(world.run_keyed(admin.clone(), key(), command()), Outcome::Repeated { .. }));
+    assert_matches!(world.run_keyed(admin.clone(), key(), command()), Outcome::Repeated { .. });
     world.now += 2 * DAY_MS;
-    assert!(matches!(world.run_keyed(admin, key(), command()), Outcome::Done(_)), "it is forgotten after a day");
+    assert_matches!(world.run_keyed(admin, key(), command()), Outcome::Done(_), "it is forgotten after a day");
     let oldest = world.ledger.state.replies.intents.by_seq().values().map(|(at, _)| *at).max();
     assert!(oldest <= Some(Moment(world.now)), "nothing is remembered until years from now");
 }
@@ -254,5 +256,5 @@ fn setting_time_forward_closes_the_day_in_the_next_batch() {
 fn a_calendar_of_another_time_is_refused() {
     let mut world = world();
     let refused = set(&mut world, START, START / DAY_MS + 9);
-    assert!(matches!(refused, Outcome::Refused(Refusal::OutOfRange { .. })), "{refused:?}");
+    assert_matches!(refused, Outcome::Refused(Refusal::OutOfRange { .. }));
 }

@@ -1,5 +1,7 @@
 //! Readings of status programs, and the commands that depend on them, exist only since rules version 9.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
@@ -72,6 +74,6 @@ fn rules_8_refuse_the_commands() {
     let mut world = World::under(RULES_8);
     for command in sample_commands() {
         let outcome = world.run(world.admin(), command);
-        assert!(matches!(outcome, Outcome::Refused(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Refused(_));
     }
 }

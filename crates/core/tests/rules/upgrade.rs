@@ -1,5 +1,7 @@
 //! Newer rules apply only from the record that adopts them, because until then older nodes may be members.
 
+use std::assert_matches;
+
 use quartermaster_core::codec::blake3::blake3;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::account::user::UserCommand;
@@ -59,7 +61,7 @@ fn upgraded_to(rules: Rules) -> World {
     let mut world = World::licensed_under(FIRST_RULES, 70);
     assert_eq!(world.ledger.state.rules, FIRST_RULES, "a cluster begins as the first release begins it");
     let upgrade = world.run(system(), Command::UpgradeRules { rules });
-    assert!(matches!(upgrade, Outcome::Done(events) if events.len() == 1));
+    assert_matches!(upgrade, Outcome::Done(events) if events.len() == 1);
     world
 }
 
@@ -71,7 +73,7 @@ fn audit_records_hold_the_origin_the_reason_and_the_refused_request() {
     let mut world = upgraded();
     let refused = requested(&mut world, too_large());
     let asked = RefusedRequest { object: "p1".into(), numbers: vec![(Word::QUOTA_BYTES, 71)] };
-    assert!(matches!(refused.outcome, Outcome::Refused(Refusal::QuotaBeyondStack { .. })), "{refused:?}");
+    assert_matches!(refused.outcome, Outcome::Refused(Refusal::QuotaBeyondStack { .. }), "{refused:?}");
     assert_eq!(refused.details, Some(Box::new(Details { origin: origin(), refused_request: Some(asked) })));
     let done = requested(&mut world, Command::ActivateGroup { group: "Enterprise".into() });
     assert_eq!(done.details, Some(Box::new(Details { origin: origin(), refused_request: None })));
@@ -85,7 +87,7 @@ fn refused_requests_are_recorded_without_secrets() {
     let command =
         UserCommand::ChangePassword { name: "nobody".into(), password: "$argon2id$secret".into(), ends_tokens: false };
     let refused = requested(&mut world, Command::User(command));
-    assert!(matches!(refused.outcome, Outcome::Refused(_)));
+    assert_matches!(refused.outcome, Outcome::Refused(_));
     let bytes = refused.encode();
     assert!(!bytes.windows(6).any(|window| window == b"secret"));
 }
@@ -167,7 +169,7 @@ fn bytes_of_rules_6_stay_readable_too() {
             "RestoreCluster" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::RestoreCluster(_)))),
             "SetTime" => assert!(matches!(codec::decode(1, &bytes), Ok(Command::SetTime(_)))),
             "Batch" => assert_eq!(decode_batch(&bytes).expect("a batch").0.times_set, 1),
-            _ => assert!(matches!(codec::decode(1, &bytes), Ok(Command::UpgradeRules { .. }))),
+            _ => assert_matches!(codec::decode(1, &bytes), Ok(Command::UpgradeRules { .. })),
         }
     }
 }
@@ -195,9 +197,9 @@ fn a_client_has_one_address_before_and_after_the_upgrade() {
             short_lease: false,
         })
     };
-    assert!(matches!(world.run(world.admin(), take("::ffff:10.0.0.5")), Outcome::Done(_)));
+    assert_matches!(world.run(world.admin(), take("::ffff:10.0.0.5")), Outcome::Done(_));
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
-    assert!(matches!(world.run(world.admin(), take("10.0.0.5")), Outcome::Done(_)));
+    assert_matches!(world.run(world.admin(), take("10.0.0.5")), Outcome::Done(_));
     let third = world.run(world.admin(), take("10.0.0.5"));
-    assert!(matches!(third, Outcome::Refused(Refusal::SeatsPerAddress { limit: 2, .. })), "{third:?}");
+    assert_matches!(third, Outcome::Refused(Refusal::SeatsPerAddress { limit: 2, .. }));
 }

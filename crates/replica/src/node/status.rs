@@ -123,6 +123,8 @@ impl MemberStatus {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use quartermaster_core::domain::state::NEWEST_RULES;
 
     use super::*;
@@ -139,7 +141,7 @@ mod tests {
         };
 
         let [next, later] = [1, 2].map(|more| Rules::new(NEWEST_RULES.number() + more));
-        assert!(matches!(finalize([NEWEST_RULES, next, next]), Err(Unavailable::NeedsUpgrade(_))));
+        assert_matches!(finalize([NEWEST_RULES, next, next]), Err(Unavailable::NeedsUpgrade(_)));
         assert_eq!(finalize([NEWEST_RULES; 3]), Ok(NEWEST_RULES));
         assert_eq!(finalize([next, next, later]), Ok(next));
     }

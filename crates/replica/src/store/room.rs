@@ -82,6 +82,8 @@ impl StateDb {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::store::Row;
 
@@ -116,7 +118,7 @@ mod tests {
     fn a_merge_waits_for_room() {
         let dir = tempfile::tempdir().unwrap();
         let db = flushed(dir.path(), 32);
-        assert!(matches!(merge_all(&db, disk(38)), Err(StoreError::NoRoom { .. })));
+        assert_matches!(merge_all(&db, disk(38)), Err(StoreError::NoRoom { .. }));
         assert_eq!(db.sizes().files, 32);
         assert_eq!(merge_all(&db, disk(40)), Ok(()));
         assert_eq!((db.sizes().files, db.range(0, usize::MAX, usize::MAX).unwrap().len()), (1, 512));
@@ -129,7 +131,7 @@ mod tests {
         for seq in 1_000..1_100 {
             db.append([Row { seq, retention: Retention::Bulk, follows: None, parts: [b"small", b""] }], &[]).unwrap();
             db.flush().unwrap();
-            assert!(matches!(merge_all(&db, disk(10)), Ok(()) | Err(StoreError::NoRoom { .. })));
+            assert_matches!(merge_all(&db, disk(10)), Ok(()) | Err(StoreError::NoRoom { .. }));
         }
         assert_eq!(db.sizes().files, 20 + 100 / 32 + 100 % 32);
     }
@@ -147,7 +149,7 @@ mod tests {
         assert_eq!(freed(14), [0, 0, 24, 32], "24 MB cannot be written again");
         assert_eq!(freed(0), [0, 0, 0, 32], "a whole table is just deleted");
         db.drop_range(Retention::Bulk, 0, 24 * 16, &[]).unwrap();
-        assert!(matches!(merge_all(&db, disk(12)), Err(StoreError::NoRoom { .. })));
+        assert_matches!(merge_all(&db, disk(12)), Err(StoreError::NoRoom { .. }));
         assert_eq!(merge_all(&db, disk(14)), Ok(()));
         assert_eq!(db.bytes_of(Retention::Bulk) / MB, 8);
     }
@@ -157,7 +159,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let db = flushed(dir.path(), 40);
         db.drop_range(Retention::Bulk, 0, 8 * 16, &[]).unwrap();
-        assert!(matches!(merge_all(&db, disk(10)), Err(StoreError::NoRoom { .. })));
+        assert_matches!(merge_all(&db, disk(10)), Err(StoreError::NoRoom { .. }));
         assert_eq!(db.bytes_of(Retention::Bulk) / MB, 32);
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of as-of queries on real files: across retention, damage, a snapshot and data from the first release.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use quartermaster_core::domain::cluster::settings::Settings;
@@ -47,7 +48,7 @@ async fn as_of_queries_work_on_a_node_that_joined_by_snapshot() {
             assert_eq!(used_at(node, first + later).await, Ok(100 + 10 * later));
         }
         let gone = used_at(node, first - 1).await;
-        assert!(matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == first), "{gone:?}");
+        assert_matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == first);
     }
     let newest = two.cluster.parts().storage.journal.checkpoints().expect("a journal")[0];
     std::fs::write(two.dir.join(format!("state/checkpoint-{newest:020}")), "damaged").expect("a file");
@@ -84,7 +85,7 @@ async fn assert_history_starts_at(node: &Node, day_ends: &[u64]) {
         shared.storage.journal.with_db(|db| retention::sweep_db(db, &position, &settings, today)).expect("a journal");
 
         let gone = used_at(node, end - 1).await;
-        assert!(matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == end), "{gone:?}");
+        assert_matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == end);
         assert_eq!(used_at(node, end).await, Ok(0));
         let evening = day_ends.iter().find(|next| **next > end).map_or(last, |next| next - 1);
         assert_eq!(used_at(node, evening).await, Ok(10));

@@ -1,5 +1,6 @@
 //! Tests of clusters with one and three nodes, through the interface that callers use.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ async fn a_single_node_cluster_survives_a_restart() {
     let node = fixture.first().await;
     for sequence in 1..=20 {
         let answer = node.insist(usage("s1", sequence, 100)).await.expect("an answer");
-        assert!(matches!(answer.outcome, Outcome::Counted(_)), "{:?}", answer.outcome);
+        assert_matches!(answer.outcome, Outcome::Counted(_), "{:?}", answer.outcome);
     }
     assert_eq!(node.used("s1").await, 2_000);
     assert!(!node.dir.join("init.bin").exists());
@@ -166,7 +167,7 @@ async fn without_a_quorum_a_write_is_refused_truthfully_and_only_stale_reads_wor
     three.replica.stop().await;
     let deadline = tokio::time::Instant::now() + Duration::from_secs(3);
     let refused = one.replica.submit(&super::fixture::admin(), None, &usage("s1", 2, 1), deadline).await;
-    assert!(matches!(refused, Err(Unavailable::NoLeader | Unavailable::Unknown)), "{refused:?}");
+    assert_matches!(refused, Err(Unavailable::NoLeader | Unavailable::Unknown));
     let deadline = tokio::time::Instant::now() + Duration::from_secs(1);
     assert!(one.replica.view(Consistency::Linearizable, deadline).await.is_err());
     let stale = one.replica.view(Consistency::Stale, long_deadline()).await.expect("a view");
@@ -190,7 +191,7 @@ async fn a_node_that_only_hears_a_leader_without_a_majority_takes_no_writes() {
     let report = usage("s1", 1, 1);
     let written =
         three.replica.submit(&admin, None, &report, tokio::time::Instant::now() + Duration::from_secs(1)).await;
-    assert!(matches!(written, Err(Unavailable::NoLeader | Unavailable::Unknown | Unavailable::Busy)), "{written:?}");
+    assert_matches!(written, Err(Unavailable::NoLeader | Unavailable::Unknown | Unavailable::Busy));
     assert!(three.replica.status().leader.is_none());
     three.replica.stop().await;
     one.replica.stop().await;

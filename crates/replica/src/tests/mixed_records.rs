@@ -1,5 +1,7 @@
 //! Tests of journals that have records from before and after rules version 10, which stores reports more compactly.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::command::{Class, Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_core::domain::state::{FIRST_RULES, RULES_9, RULES_10};
@@ -137,7 +139,7 @@ fn damage_to_any_byte_of_a_block_is_found_and_a_changed_report_is_named() {
     }
     for record in reports(&world) {
         let result = verify_with_flip(find(&block, format!("<key {}>", record.seq).as_bytes()).unwrap());
-        assert!(matches!(result, Err(VerifyError::Changed(seq)) if seq == record.seq), "{result:?}");
+        assert_matches!(result, Err(VerifyError::Changed(seq)) if seq == record.seq);
     }
 }
 

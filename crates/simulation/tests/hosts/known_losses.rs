@@ -1,5 +1,7 @@
 //! Usage that only the host knows to be missing, and how it reaches the statement.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{NEWEST_RULES, OLDEST_SERVED_RULES};
 use quartermaster_testkit::world::DAY_MS;
@@ -55,7 +57,7 @@ fn a_denied_host_is_listed_in_the_pool_of_its_user_until_its_usage_is_billed() {
         let mut site = team_site(rules, "www-3", Style::PLAIN);
         for _ in 0..3 {
             site.hosts[0].write(1_000);
-            assert!(matches!(site.hosts[0].run(60), Some(Err(_))));
+            assert_matches!(site.hosts[0].run(60), Some(Err(_)));
             site.pass(DAY_MS);
         }
         assert_eq!(listed(&site), [json!(["web-*", "web", "the usage of www-3"])]);

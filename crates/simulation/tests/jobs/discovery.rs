@@ -1,5 +1,6 @@
 //! Jobs and clients that know only one address.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -116,7 +117,7 @@ async fn a_member_of_another_cluster_gets_no_request() {
     path.set_lasting_faults([Some(Fault::ConnectionRefused), None, None]);
 
     let error = client.send(Request::return_session(1)).await.expect_err("no node serves it");
-    assert!(matches!(error, ClientError::NoNode { .. }), "{error:?}");
+    assert_matches!(error, ClientError::NoNode { .. });
     assert_eq!(error.tried()[1].why, "it belongs to another cluster");
     assert!(path.take_trace().iter().all(|sent| sent.fault.is_some() || sent.line == "GET /api/v1/whoami"));
 

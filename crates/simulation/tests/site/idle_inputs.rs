@@ -1,5 +1,6 @@
 //! What a single agent says about inputs that have no usage, both as a service and from a timer.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use quartermaster_core::domain::accounting::notice;
@@ -62,7 +63,7 @@ fn an_unused_watch_beside_another_input_is_only_named_on_its_host() {
             host.settings["watch"] = json!(watches);
         });
         trial.pass(30);
-        assert!(matches!(&trial.unmatched_watches()[..], [only] if only.ends_with("nginx.log")), "{input:?}");
+        assert_matches!(&trial.unmatched_watches()[..], [only] if only.ends_with("nginx.log"), "{input:?}");
         assert_eq!(trial.notices(), [""; 0], "{input:?}");
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of certificates, tickets and identity files, including that secrets stay hidden.
 
+use std::assert_matches;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
@@ -36,7 +37,7 @@ fn an_api_certificate_cannot_identify_a_peer() {
     let der = certificate::first_certificate(&api.certificate).expect("a certificate");
     assert!(peer_name(&der).is_err());
     for host in ["node-1.0198-cluster.quartermaster", "Node-1.0198-cluster.QUARTERMASTER.", "quartermaster", ""] {
-        assert!(matches!(ca.issue_api(7, &[host.to_owned()]), Err(IdentityError::Host(_))), "{host}");
+        assert_matches!(ca.issue_api(7, &[host.to_owned()]), Err(IdentityError::Host(_)), "{host}");
     }
     assert!(ca.issue_api(7, &[]).is_err());
 }
@@ -48,7 +49,7 @@ fn the_ca_round_trips_and_is_never_overwritten() {
     let first = ca();
     first.write(&operator).expect("written");
     assert_eq!(mode(&operator.join("ca-key.pem")), 0o600);
-    assert!(matches!(ca().write(&operator), Err(IdentityError::File { .. })));
+    assert_matches!(ca().write(&operator), Err(IdentityError::File { .. }));
 
     let again = ClusterCa::load(&operator).expect("loaded");
     assert_eq!(again.cluster(), "0198-cluster");
@@ -134,7 +135,7 @@ fn an_invalid_ticket_is_rejected_without_quoting_it() {
         identity: identity(&ca, 4),
     };
     ticket.write(&path).expect("written");
-    assert!(matches!(Ticket::read(&path), Err(IdentityError::Ticket(_))), "a certificate of another node");
+    assert_matches!(Ticket::read(&path), Err(IdentityError::Ticket(_)), "a certificate of another node");
     std::fs::write(&path, "secret = very secret\n").expect("written");
     let error = Ticket::read(&path).expect_err("no ticket").to_string();
     assert!(!error.contains("very secret"), "{error}");

@@ -1,5 +1,7 @@
 //! The warnings of writes that change licenses.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::license::Format::{Elastic, Immuta, Native, Redis, Splunk};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_17};
 use serde_json::json;
@@ -137,7 +139,7 @@ async fn a_new_restriction_to_sourcetypes_is_explained_once() {
         (firewall, "can use the quota of all"),
     ] {
         let found = site.install(Splunk, claims.clone()).await.warnings;
-        assert!(matches!(&found[..], [text] if text.contains(expected)), "{found:?}");
+        assert_matches!(&found[..], [text] if text.contains(expected), "{found:?}");
         assert_eq!(site.install(Splunk, claims).await.warnings, [""; 0]);
     }
 }
@@ -228,11 +230,11 @@ async fn a_license_after_a_fallback_to_free_says_how_to_use_it() {
     assert_eq!(site.attention("stack_over_quota", "remedy").await, ["install_license"]);
 
     let found = site.install(Splunk, claims(Splunk, 1 << 40, LATER)).await.warnings;
-    assert!(matches!(&found[..], [text] if text.ends_with("quartermaster group activate Enterprise")), "{found:?}");
+    assert_matches!(&found[..], [text] if text.ends_with("quartermaster group activate Enterprise"), "{found:?}");
     assert_eq!(site.attention("stack_over_quota", "command").await, ["quartermaster group activate Enterprise"]);
 
     let found = warnings(&site.send("admin", "POST /api/v1/groups/Enterprise/activate", "").await.0);
-    assert!(matches!(&found[..], [text] if text.ends_with("give a pool the slave `*`")), "{found:?}");
+    assert_matches!(&found[..], [text] if text.ends_with("give a pool the slave `*`"), "{found:?}");
 }
 
 #[tokio::test]

@@ -64,12 +64,14 @@ pub fn moment(text: &str) -> Result<Moment, TimeError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn the_error_for_a_body_in_another_encoding_names_the_encoding() {
         let error = read::<GrantRequest>(b"{\"grant\": \"M\xfcller\"}").expect_err("not UTF-8");
-        assert!(matches!(error, BadRequest::BadBody { what } if what == "the body must be plain text in UTF-8"));
+        assert_matches!(error, BadRequest::BadBody { what } if what == "the body must be plain text in UTF-8");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The commands of the golden scripts for jobs on seats and for account licenses, and generators for such commands.
 
+use std::assert_matches;
 use std::error::Error;
 use std::fmt::Write as _;
 
@@ -149,7 +150,7 @@ pub(crate) fn add_jobs(world: &mut World) {
     let close = JobCommand::Close { session: 2, ignore_done: true };
     for command in [ask("a", 5), ask("b", DAY_MS), ask("c", DAY_MS), close] {
         let outcome = world.run(world.admin(), Command::Job(command));
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
     world.now += 5;
     world.pass();

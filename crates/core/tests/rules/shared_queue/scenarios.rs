@@ -1,5 +1,7 @@
 //! Examples of each promise that the manual makes about a shared queue.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Map, Set};
@@ -115,7 +117,7 @@ fn a_job_at_its_limit_is_passed_and_is_no_evidence_of_a_shortage() {
     assert_eq!(site.reason(anns[2]), limit_of("user:ann"));
 
     let refused = site.check_out("ann", 1, "10.0.0.1", false);
-    assert!(matches!(refused, Outcome::Refused(Refusal::TokenLimit { limit: 2, held: 2, asked: 1, .. })));
+    assert_matches!(refused, Outcome::Refused(Refusal::TokenLimit { limit: 2, held: 2, asked: 1, .. }));
     site.world.now += 30_000;
     site.end(anns[0]);
     site.end(anns[299]);
@@ -139,7 +141,7 @@ fn a_groups_limit_counts_the_tokens_of_its_current_members() {
     assert_eq!(site.reason(bobs), limit_of("group:lab"));
 
     let too_large = site.check_out("bob", 5, "10.0.0.1", true);
-    assert!(matches!(too_large, Outcome::Refused(Refusal::TokenLimit { limit: 4, asked: 5, .. })), "{too_large:?}");
+    assert_matches!(too_large, Outcome::Refused(Refusal::TokenLimit { limit: 4, asked: 5, .. }));
 
     // One token is left, but a stream of small jobs would keep the larger one out forever.
     let anns = site.submit("ann", 1);
@@ -212,7 +214,7 @@ fn a_long_backlog_is_cancelled_over_several_log_entries() {
 
     let cancel = || Command::Seat(SeatCommand::CancelWaiting { seat_type: None, user: "ann".into() });
     let outcome = site.world.run(site.world.user("bob"), cancel());
-    assert!(matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. })), "{outcome:?}");
+    assert_matches!(outcome, Outcome::Refused(Refusal::NotAllowed { .. }));
     assert!(is_done(&site.world.run(site.world.user("ann"), cancel())));
     assert_eq!((site.running(), site.seats().tally("sim").waiting), (vec![anns[0]], 200));
 
@@ -262,7 +264,7 @@ fn a_job_without_a_wait_may_try_the_withheld_seats_that_are_left_over() {
     assert_eq!(site.reason(waiting), WaitReason::NextReading);
 
     assert!(is_done(&site.check_out("bob", 1, "10.0.0.1", false)));
-    assert!(matches!(site.check_out("cid", 1, "10.0.0.1", false), Outcome::Refused(Refusal::NoSeatLeft { .. })));
+    assert_matches!(site.check_out("cid", 1, "10.0.0.1", false), Outcome::Refused(Refusal::NoSeatLeft { .. }));
 }
 
 #[test]
@@ -275,7 +277,7 @@ fn a_job_can_wait_for_the_renewal_of_a_license() {
         site.world.now += 10_000;
 
         let refused = site.check_out("ann", 1, "10.0.0.1", false);
-        assert!(matches!(refused, Outcome::Refused(Refusal::SeatTypeExpired { .. })), "{refused:?}");
+        assert_matches!(refused, Outcome::Refused(Refusal::SeatTypeExpired { .. }));
         assert_eq!(is_done(&site.check_out("ann", 1, "10.0.0.1", true)), can_wait);
         if can_wait {
             assert_eq!(site.reason(1), WaitReason::NoLicense);

@@ -1,5 +1,7 @@
 //! The single-line license keys of the Immuta and Nuix formats.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name};
@@ -70,7 +72,7 @@ fn a_changed_byte_is_refused_or_changes_nothing() {
 fn a_signature_of_one_format_is_invalid_in_another() {
     let text = signed(CLAIMS[0].0, CLAIMS[0].1);
     let other = format!("nuix{}", text.strip_prefix("immuta").expect("begins so"));
-    assert!(matches!(read(&other), Err(LicenseError::BadSignature { .. })));
+    assert_matches!(read(&other), Err(LicenseError::BadSignature { .. }));
     let Verdict { format, license, .. } = inspect(&text, &Map::new()).expect("can be looked into");
     assert_eq!((format, license.is_ok()), (Format::Immuta, true));
     assert!(FORMATS.iter().any(|(name, _)| *name == "immuta"));

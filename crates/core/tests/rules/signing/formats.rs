@@ -1,5 +1,6 @@
 //! The vendors' license formats: signing, parsing, tampering and arbitrary input.
 
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use base64::Engine as _;
@@ -150,7 +151,7 @@ fn a_redis_license_survives_mail_and_shells() {
 fn each_format_requires_its_key_algorithm() {
     let (rsa, ed25519) = (key(Algorithm::Rsa2048), key(Algorithm::Ed25519));
     for (format, claims, wrong) in [(Format::Elastic, ELASTIC, &ed25519), (Format::Redis, REDIS, &rsa)] {
-        assert!(matches!(signed(format, wrong, claims), Err(SignError::WrongKey { .. })));
+        assert_matches!(signed(format, wrong, claims), Err(SignError::WrongKey { .. }));
     }
 }
 
@@ -165,7 +166,7 @@ fn keys_rotate() {
             assert_eq!(license.key, Some(issuer.public().expect("a key").id()));
         }
         let text = signed(Format::Elastic, &stranger, &version(number)).expect("good claims");
-        assert!(matches!(read_license(&text, &keys), Err(LicenseError::UnknownKey { .. })));
+        assert_matches!(read_license(&text, &keys), Err(LicenseError::UnknownKey { .. }));
         let verdict = inspect(&text, &keys).expect("a document");
         let expected = if number < 4 { Signature::Invalid } else { Signature::NotChecked };
         assert_eq!(verdict.signature, expected, "version {number}");
@@ -234,7 +235,7 @@ fn crafted_elastic_signatures_are_refused_in_time() {
         blob(&[&5_i32.to_be_bytes(), &(-1_i32).to_be_bytes()]),
         blob(&[&5_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes(), b"more"]),
     ] {
-        assert!(matches!(read_license(&document(&signature), &keys), Err(LicenseError::Unreadable(_))), "{signature}");
+        assert_matches!(read_license(&document(&signature), &keys), Err(LicenseError::Unreadable(_)), "{signature}");
     }
     // These are well-formed but never trusted: a self-signed license, version 1, and an empty signature.
     for signature in [
@@ -243,8 +244,9 @@ fn crafted_elastic_signatures_are_refused_in_time() {
         blob(&[&3_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes()]),
         blob(&[&5_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes()]),
     ] {
-        assert!(
-            matches!(read_license(&document(&signature), &keys), Err(LicenseError::UnknownKey { .. })),
+        assert_matches!(
+            read_license(&document(&signature), &keys),
+            Err(LicenseError::UnknownKey { .. }),
             "{signature}"
         );
     }

@@ -1,5 +1,7 @@
 //! The native license format: signing, parsing and tampering.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::license::{Format, License, Meter, Term};
 use quartermaster_core::domain::name::{Map, Name};
@@ -74,7 +76,7 @@ fn a_license_can_have_seats_a_quota_or_both() {
     assert_eq!((grant.count, grant.workers, grant.can_choose_workers), (10, 6, true));
     assert_eq!((grant.audited, grant.audit_threshold_bytes), (true, 1 << 30));
     let both = of(&format!("quota = \"1GB\"\n{seats}[[seats]]\ntype = \"studio\"\ncount = 1\n"));
-    assert!(matches!(both.as_slice(), [Term::Meter(_), Term::Seats(_), Term::Seats(_)]), "{both:?}");
+    assert_matches!(both.as_slice(), [Term::Meter(_), Term::Seats(_), Term::Seats(_)], "{both:?}");
     for bad in [
         "",
         "seats = 7",
@@ -137,36 +139,36 @@ fn a_truncated_or_extended_document_is_refused() {
     assert!(read_license(&format!("{text}{text}"), &trusted).is_ok(), "mail may hold it twice");
     assert!(read_license(&text.replace('\n', "\r\n"), &trusted).is_ok());
     let huge = format!("{text}{}", " ".repeat(MAX_DOCUMENT_BYTES));
-    assert!(matches!(read_license(&huge, &trusted), Err(LicenseError::Unreadable(_))));
+    assert_matches!(read_license(&huge, &trusted), Err(LicenseError::Unreadable(_)));
     let lines: Vec<&str> = text.lines().collect();
     let stripped = text.replace(lines[2], "Signature: ");
-    assert!(matches!(read_license(&stripped, &trusted), Err(LicenseError::BadSignature { .. })));
+    assert_matches!(read_license(&stripped, &trusted), Err(LicenseError::BadSignature { .. }));
 }
 
 #[test]
 fn only_a_key_that_is_trusted_now_counts() {
     let (ours, theirs) = (key(), key());
     let text = signed(&theirs, CLAIMS).expect("good claims");
-    assert!(matches!(read_license(&text, &trusted(&ours)), Err(LicenseError::UnknownKey { .. })));
+    assert_matches!(read_license(&text, &trusted(&ours)), Err(LicenseError::UnknownKey { .. }));
 
     let ours_id = ours.public().expect("a key").id();
     let theirs_id = theirs.public().expect("a key").id();
     let renamed = text.replace(theirs_id.as_str(), &ours_id);
-    assert!(matches!(read_license(&renamed, &trusted(&ours)), Err(LicenseError::BadSignature { .. })));
+    assert_matches!(read_license(&renamed, &trusted(&ours)), Err(LicenseError::BadSignature { .. }));
 
     let mut keys = trusted(&theirs);
     keys.get_mut(&theirs_id).expect("it is there").distrusted = Some(Moment(5));
-    assert!(matches!(read_license(&text, &keys), Err(LicenseError::DistrustedKey { .. })));
+    assert_matches!(read_license(&text, &keys), Err(LicenseError::DistrustedKey { .. }));
 }
 
 #[test]
 fn the_algorithm_comes_from_the_trusted_key() {
     let rsa = SigningKey::generate(Algorithm::Rsa2048).expect("randomness");
-    assert!(matches!(signed(&rsa, CLAIMS), Err(SignError::WrongKey { .. })));
+    assert_matches!(signed(&rsa, CLAIMS), Err(SignError::WrongKey { .. }));
     let ours = key();
     let text = signed(&ours, CLAIMS).expect("good claims");
     let renamed = text.replace(ours.public().expect("a key").id().as_str(), &rsa.public().expect("a key").id());
-    assert!(matches!(read_license(&renamed, &trusted(&rsa)), Err(LicenseError::Unreadable(_))));
+    assert_matches!(read_license(&renamed, &trusted(&rsa)), Err(LicenseError::Unreadable(_)));
 }
 
 #[test]
@@ -196,7 +198,7 @@ fn errors_name_the_invalid_claim() {
             other => panic!("{claims}: {other:?}"),
         }
     }
-    assert!(matches!(signed(&key, r#"{"quota":1,"quota":2}"#), Err(SignError::Claims(LicenseError::Unreadable(_)))));
+    assert_matches!(signed(&key, r#"{"quota":1,"quota":2}"#), Err(SignError::Claims(LicenseError::Unreadable(_))));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The claims that restrict a vendor's program.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::program::ProgramTerms;
@@ -46,9 +48,7 @@ fn invalid_program_claims_are_rejected() {
         ("SITE\ngrace = \"1500ms\"", "grace"),
         ("SITE\nborrow_for = \"367d\"", "borrow_for"),
     ] {
-        assert!(
-            matches!(signed(claims), Err(SignError::Claims(LicenseError::BadClaims { field, .. })) if field == wrong),
-            "{claims}"
-        );
+        assert_matches!(signed(claims), Err(SignError::Claims(LicenseError::BadClaims { field, .. })) if field == wrong,
+            "{claims}");
     }
 }

@@ -1,5 +1,7 @@
 //! Recovery of licenses that were altered by mail, web forms or editors.
 
+use std::assert_matches;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::domain::license::Format;
@@ -147,7 +149,7 @@ fn a_splunk_license_survives_another_layout_and_a_form() {
         assert_eq!(read_license(&changed, &issuer.trusted).as_ref(), Ok(&signed), "{changed}");
     }
     let more = text.replace("<quota>1", "<quota>2");
-    assert!(matches!(read_license(&more, &issuer.trusted), Err(LicenseError::BadSignature { .. })));
+    assert_matches!(read_license(&more, &issuer.trusted), Err(LicenseError::BadSignature { .. }));
 }
 
 #[test]
@@ -172,5 +174,5 @@ fn unrecoverable_documents_get_a_specific_error() {
     }
     // Even in a quoted email, the error must be about the unknown key and not about the format.
     let quoted = text.replace('\n', "\n> ");
-    assert!(matches!(read_license(&quoted, &Map::new()), Err(LicenseError::UnknownKey { .. })));
+    assert_matches!(read_license(&quoted, &Map::new()), Err(LicenseError::UnknownKey { .. }));
 }

@@ -1,5 +1,6 @@
 //! Tests of disk faults in the log. The node must report them and refuse to start.
 
+use std::assert_matches;
 use std::fs;
 
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
@@ -50,7 +51,7 @@ async fn a_flipped_bit_in_a_file_of_the_log_is_refused_or_changes_nothing() {
                     assert_eq!(store.shared.view().vote, Some(vote(1)));
                 }
                 Err(refusal) => {
-                    assert!(matches!(refusal, StoreError::Damaged { what: "log", .. }), "{refusal}");
+                    assert_matches!(refusal, StoreError::Damaged { what: "log", .. }, "{refusal}");
                     let place = copy.log().display().to_string();
                     says(&refusal, &["the log is damaged", "cluster prepare --replace", &place]);
                     refused += 1;
@@ -75,7 +76,7 @@ async fn a_file_of_the_log_that_is_cut_or_gone_is_refused() {
         file.set_len(half as u64).expect("it is cut");
         fs::remove_file(gone.log().join(name)).expect("it is removed");
         for refusal in [cut.refusal(), gone.refusal()] {
-            assert!(matches!(refusal, StoreError::Damaged { what: "log", .. }), "{refusal}");
+            assert_matches!(refusal, StoreError::Damaged { what: "log", .. }, "{refusal}");
         }
     }
 }
@@ -103,7 +104,7 @@ async fn a_lower_vote_is_refused() {
 async fn a_missing_database_is_refused_and_not_made() {
     let disk = written().await;
     fs::remove_dir_all(disk.log()).expect("the log is removed");
-    assert!(matches!(disk.refusal(), StoreError::Missing { .. }));
+    assert_matches!(disk.refusal(), StoreError::Missing { .. });
     assert!(!disk.log().exists());
 }
 
@@ -154,7 +155,7 @@ async fn an_older_copy_of_the_database_alone_is_refused_when_it_lacks_something(
     append_each(&mut disk.store(), 1, 21..=59).await;
     older.take_wal(&disk);
     let refusal = older.refusal();
-    assert!(matches!(refusal, StoreError::Forgotten { .. }), "{refusal}");
+    assert_matches!(refusal, StoreError::Forgotten { .. }, "{refusal}");
     says(
         &refusal,
         &[
@@ -202,7 +203,7 @@ async fn creating_a_log_never_overwrites_another() {
     let disk = written().await;
     for place in [disk.log(), disk.dir.path().join("elsewhere")] {
         let refusal = LogStore::create(&place, &disk.wal()).expect_err("something is there");
-        assert!(matches!(refusal, StoreError::Exists { .. }), "{refusal}");
+        assert_matches!(refusal, StoreError::Exists { .. }, "{refusal}");
     }
     assert_eq!(ids(&mut disk.store()).await, ids_of(1, 0..=9));
 }
@@ -211,7 +212,7 @@ async fn creating_a_log_never_overwrites_another() {
 async fn opening_a_log_twice_reports_that_it_is_in_use() {
     let disk = written().await;
     let _open = disk.store();
-    assert!(matches!(disk.refusal(), StoreError::InUse { .. }));
+    assert_matches!(disk.refusal(), StoreError::InUse { .. });
 }
 
 #[tokio::test]

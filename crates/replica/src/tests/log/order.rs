@@ -1,5 +1,6 @@
 //! Tests of the ordering and durability of log operations, and of reopening the log after a crash between any two.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -97,7 +98,7 @@ async fn a_truncation_counts_once_it_is_in_the_wal() {
     assert_eq!(ids(&mut truncated.store()).await, ids_of(1, 0..=4));
     let older = disk.copy();
     older.take_wal(&before);
-    assert!(matches!(older.refusal(), StoreError::Damaged { what: "write-ahead log", .. }));
+    assert_matches!(older.refusal(), StoreError::Damaged { what: "write-ahead log", .. });
     assert_eq!(ids(&mut disk.store()).await, ids_of(1, 0..=4));
 }
 
@@ -153,10 +154,7 @@ async fn a_snapshot_beyond_the_log_is_written_to_the_wal_like_entries() {
     drop(store);
     assert_eq!(ids(&mut disk.store()).await, ids_of(2, 501..=502));
     before.take_wal(&disk);
-    assert!(
-        matches!(before.refusal(), StoreError::Forgotten { .. }),
-        "the log of before does not hold what came since"
-    );
+    assert_matches!(before.refusal(), StoreError::Forgotten { .. }, "the log of before does not hold what came since");
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Tests of power cuts. Data that the database had not synced is recovered from the WAL. If synced data is missing,
 //! the log does not open.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -101,7 +102,7 @@ async fn losing_synced_data_is_detected() {
         match copy.open(LogOptions::default()) {
             // Only the LSN, which is written after the vote, is lost.
             Ok(store) => assert!(length > before + 10 && store.shared.view().vote == Some(vote(2)), "cut at {length}"),
-            Err(refusal) => assert!(matches!(refusal, StoreError::VoteGone { .. }), "cut at {length}: {refusal}"),
+            Err(refusal) => assert_matches!(refusal, StoreError::VoteGone { .. }, "cut at {length}: {refusal}"),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of when a leader is replaced. Elections follow the replica's timers, and not those of openraft.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use futures_util::future::join;
@@ -110,7 +111,7 @@ fn a_leader_that_cannot_send_entries_is_replaced_until_it_can() {
             // It has caught up, but is still not accepted as a successor.
             sleep(UNBLOCKED_WITHIN).await;
             let transfer = testbed.change(leader(), MembersCall::Transfer(1), Instant::now() + REQUEST_TIMEOUT).await;
-            assert!(matches!(transfer, Err(Unavailable::Membership(_))), "{transfer:?}");
+            assert_matches!(transfer, Err(Unavailable::Membership(_)));
 
             // It has the lowest id, so it would normally win the next term.
             let node = testbed.node(1);

@@ -1,5 +1,6 @@
 //! Tests of health reports and membership changes when disks hang or nodes are down.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,7 +29,7 @@ fn voters(node: &Node) -> Vec<u64> {
 
 async fn assert_refused(testbed: &Testbed, at: u64, change: MembersCall, words: &str) {
     let result = testbed.change(at, change, long_deadline()).await;
-    assert!(matches!(&result, Err(Unavailable::Membership(why)) if why.contains(words)), "{result:?}");
+    assert_matches!(&result, Err(Unavailable::Membership(why)) if why.contains(words));
 }
 
 async fn add_learner(testbed: &Testbed) {

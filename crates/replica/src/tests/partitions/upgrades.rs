@@ -2,6 +2,7 @@
 //!
 //! A node plays an earlier release by announcing that release's rules. Days pass by advancing all clocks at once.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use quartermaster_core::domain::rules::Rules;
@@ -57,7 +58,7 @@ fn a_new_node_refuses_only_its_own_writes_until_the_last_member_is_upgraded() {
 
         let refusal = testbed.node(2).report("s1", 1, 5).await.expect_err("the rules are too old");
         let text = refusal.to_string();
-        assert!(matches!(refusal, Unavailable::OldRules(_)), "{refusal:?}");
+        assert_matches!(refusal, Unavailable::OldRules(_));
         assert!(text.contains("upgrade n1, n3.") && text.contains("replicas=0") && text.contains("go back"), "{text}");
         assert_eq!(testbed.node(2).replica.status().problem, Some(text));
 
@@ -154,10 +155,10 @@ fn finalizing_by_hand_does_not_rely_on_a_report_from_before_a_rollback() {
         assert_eq!(common().await, Ok(NEWEST_RULES));
 
         testbed.end(2, Ending::Kill);
-        assert!(matches!(common().await, Err(Unavailable::Membership(text)) if text.contains("n2 is not responding")));
+        assert_matches!(common().await, Err(Unavailable::Membership(text)) if text.contains("n2 is not responding"));
 
         install(testbed, &[2], PREVIOUS).await;
-        assert!(matches!(common().await, Err(Unavailable::NeedsUpgrade(text)) if text.contains("node n2 runs")));
+        assert_matches!(common().await, Err(Unavailable::NeedsUpgrade(text)) if text.contains("node n2 runs"));
     });
 }
 

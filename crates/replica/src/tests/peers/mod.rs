@@ -6,6 +6,7 @@ mod reports;
 mod snapshots;
 mod streams;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use double::{Endpoint, Keys, LEADER, member, soon};
@@ -38,7 +39,7 @@ async fn calls_do_not_wait_for_each_other() {
     };
     two.double.reading.notified().await;
     for _ in 0..10 {
-        assert!(matches!(one.call(2, PeerCall::Status, soon()).await, Ok(PeerReply::Status(_))));
+        assert_matches!(one.call(2, PeerCall::Status, soon()).await, Ok(PeerReply::Status(_)));
     }
     assert!(!slow.is_finished());
     two.double.read.notify_one();
@@ -55,7 +56,7 @@ async fn a_call_ends_at_its_deadline_and_the_connection_goes_on() {
     let failed =
         one.call(2, PeerCall::ReadIndex { followed_leader: LEADER }, soon_over).await.expect_err("nobody answers");
     assert!(!failed.surely_not_sent(), "{failed}");
-    assert!(matches!(one.call(2, PeerCall::Status, soon()).await, Ok(PeerReply::Status(_))));
+    assert_matches!(one.call(2, PeerCall::Status, soon()).await, Ok(PeerReply::Status(_)));
     two.stop().await;
 }
 
@@ -104,7 +105,7 @@ async fn a_node_with_a_ticket_may_join_and_do_nothing_else() {
     let nine = two.caller(keys.tls(9));
     let address = two.address.to_string();
     let join = |node| PeerCall::Join { node, secret: "s".to_owned(), member: member(two.address) };
-    assert!(matches!(nine.join(2, &address, join(9), soon()).await, Ok(PeerReply::Joined { .. })));
+    assert_matches!(nine.join(2, &address, join(9), soon()).await, Ok(PeerReply::Joined { .. }));
     assert!(nine.join(2, &address, join(8), soon()).await.is_err(), "for another node");
     assert!(nine.join(2, &address, PeerCall::Status, soon()).await.is_err(), "another call");
     assert!(nine.call(2, PeerCall::Status, soon()).await.is_err(), "a member's connection");

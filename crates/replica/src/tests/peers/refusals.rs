@@ -1,5 +1,6 @@
 //! Tests of connections and messages that are refused, without harm to other connections.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use proptest::prelude::*;
@@ -18,13 +19,13 @@ use crate::peers::{CallError, LocalNode};
 /// Returns the reason why a call is rejected.
 async fn refused(endpoint: &Endpoint, local: LocalNode) -> String {
     let failed = endpoint.caller(local).call(endpoint.node, PeerCall::Status, soon()).await.expect_err("refused");
-    assert!(matches!(failed, CallError::Unreachable { .. }), "{failed}");
+    assert_matches!(failed, CallError::Unreachable { .. }, "{failed}");
     failed.to_string()
 }
 
 async fn still_serves(endpoint: &Endpoint, local: LocalNode) {
     let reply = endpoint.caller(local).call(endpoint.node, PeerCall::Status, soon()).await;
-    assert!(matches!(reply, Ok(PeerReply::Status(_))), "{reply:?}");
+    assert_matches!(reply, Ok(PeerReply::Status(_)));
 }
 
 #[tokio::test]
@@ -192,7 +193,7 @@ async fn stopping_closes_open_connections() {
     let mut link = two.greeted(Purpose::Append).await;
     let stopped = tokio::time::timeout(Duration::from_secs(20), two.stop()).await;
     stopped.expect("a connection that stands does not hold it up");
-    assert!(matches!(link.reader.expect::<AppendResponse>().await, Err(LinkError::Closed | LinkError::Io(_))));
+    assert_matches!(link.reader.expect::<AppendResponse>().await, Err(LinkError::Closed | LinkError::Io(_)));
 }
 
 proptest! {

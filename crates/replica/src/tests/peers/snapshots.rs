@@ -1,5 +1,6 @@
 //! Tests of snapshots: they arrive completely or not at all.
 
+use std::assert_matches;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -106,13 +107,13 @@ async fn a_snapshot_that_differs_from_its_header_is_rejected_and_removed() {
     ];
     for (what, parts) in cases {
         let answer = receiver_answer(&two, parts).await;
-        assert!(matches!(answer, SnapshotAnswer::Refused(_)), "{what}: {answer:?}");
+        assert_matches!(answer, SnapshotAnswer::Refused(_), "{what}: {answer:?}");
         wait_until(&format!("its files are removed: {what}"), || is_empty(&two.snapshots.path().join("snapshots")))
             .await;
     }
     assert!(two.double.installed.lock().is_empty());
     let whole = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab"), chunk(b"cd"), end(b"abcd")]).await;
-    assert!(matches!(whole, SnapshotAnswer::Installed(_)), "{whole:?}");
+    assert_matches!(whole, SnapshotAnswer::Installed(_));
     assert_eq!(*two.double.installed.lock(), [("a".to_owned(), b"abcd".to_vec())]);
     two.stop().await;
 }
@@ -137,7 +138,7 @@ async fn the_receiver_reports_progress_before_everything_has_arrived() {
 async fn a_stalled_sender_times_out() {
     let two = Endpoint::impatient(plain(2)).await;
     let answer = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab")]).await;
-    assert!(matches!(answer, SnapshotAnswer::Refused(_)), "{answer:?}");
+    assert_matches!(answer, SnapshotAnswer::Refused(_));
     wait_until("its files are removed", || is_empty(&two.snapshots.path().join("snapshots"))).await;
     two.stop().await;
 }
@@ -149,7 +150,7 @@ async fn a_new_snapshot_replaces_one_whose_sender_is_cut_off() {
     cut_off.writer.send(WIRE_FORMAT, &begin(&["a"], 4)).await.expect("sent");
     assert_eq!(cut_off.reader.expect().await, Ok(SnapshotAnswer::Working));
     let newer = receiver_answer(&two, vec![begin(&["b"], 2), chunk(b"ok"), end(b"ok")]).await;
-    assert!(matches!(newer, SnapshotAnswer::Installed(_)), "{newer:?}");
+    assert_matches!(newer, SnapshotAnswer::Installed(_));
     let mut answer = SnapshotAnswer::Working;
     while answer == SnapshotAnswer::Working {
         answer = cut_off.reader.expect().await.expect("an answer");

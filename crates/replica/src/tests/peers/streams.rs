@@ -1,5 +1,6 @@
 //! Tests of append streams: order, reuse of the connection, and what happens after a conflict.
 
+use std::assert_matches;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -144,12 +145,12 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_has_its_entries_again() 
 
     *two.double.log.lock() = Some(log_id(4));
     let caught = session(&mut heartbeats, vec![request(Some(10), None)]).await;
-    assert!(matches!(caught[..], [Err(RPCError::Unreachable(_))]), "{caught:?}");
+    assert_matches!(caught[..], [Err(RPCError::Unreachable(_))], "{caught:?}");
     assert_eq!(one.history().rejected(|_| true), [(2, crate::peers::Conflict::LostEntries)].into());
     let refused = session(&mut entries, vec![request(Some(4), Some(11))]).await;
-    assert!(matches!(refused[..], [Err(RPCError::Unreachable(_))]), "{refused:?}");
+    assert_matches!(refused[..], [Err(RPCError::Unreachable(_))], "{refused:?}");
     let vote = entries.vote(VoteRequest::<TypeConfig>::new(Vote::new(9, 1), None), option()).await;
-    assert!(matches!(vote, Err(RPCError::Unreachable(_))), "its vote is not asked for: {vote:?}");
+    assert_matches!(vote, Err(RPCError::Unreachable(_)), "its vote is not asked for: {vote:?}");
     assert!(one.call(2, PeerCall::Propose { intents: Vec::new() }, soon()).await.is_err());
 
     *two.double.log.lock() = Some(log_id(10));
@@ -225,7 +226,7 @@ async fn a_heartbeat_without_a_response_ends_at_its_own_timeout() {
     answers.send_replace(false);
     let limit = Duration::from_millis(50);
     let error = network.stream_append(stream::iter([request(None, None)]), RPCOption::new(limit)).await.err();
-    assert!(matches!(&error, Some(RPCError::Timeout(elapsed)) if elapsed.timeout == limit), "{error:?}");
+    assert_matches!(&error, Some(RPCError::Timeout(elapsed)) if elapsed.timeout == limit);
     two.stop().await;
 }
 
@@ -252,5 +253,5 @@ async fn an_unreachable_peer_returns_an_error_instead_of_a_vote() {
     assert!(network.vote(ask(), option()).await.is_err());
     assert!(network.pre_vote(ask(), option()).await.is_err());
     let answers = session(&mut network, vec![request(None, Some(1))]).await;
-    assert!(matches!(answers[..], [Err(RPCError::Unreachable(_))]), "{answers:?}");
+    assert_matches!(answers[..], [Err(RPCError::Unreachable(_))], "{answers:?}");
 }

@@ -1,5 +1,6 @@
 //! Tests of the `state` database after many flushes: tables are merged, no row is lost, and damage does not spread.
 
+use std::assert_matches;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -178,7 +179,7 @@ fn a_scrub_and_the_check_of_a_snapshot_find_a_flipped_bit_in_any_kind_of_file() 
         // The snapshot has a link to the same file.
         flip(&file, at);
         assert_eq!(scrub(&db), [name(&file)]);
-        assert!(matches!(StateDb::verify_files(&snapshot), Err(StoreError::Damaged { .. })), "{}", file.display());
+        assert_matches!(StateDb::verify_files(&snapshot), Err(StoreError::Damaged { .. }), "{}", file.display());
         flip(&file, at);
     }
 }

@@ -1,5 +1,7 @@
 //! Tests of the `log` database: entries, named values and deletion.
 
+use std::assert_matches;
+
 use tempfile::TempDir;
 
 use crate::store::{LogBatch, LogDb, StoreError};
@@ -69,10 +71,10 @@ fn a_file_is_deleted_only_when_all_its_entries_are_purged() {
 fn create_requires_no_database_and_open_requires_one() {
     let dir = TempDir::new().expect("a temporary directory");
     let path = dir.path().join("log");
-    assert!(matches!(LogDb::open(&path).err(), Some(StoreError::Missing { .. })));
+    assert_matches!(LogDb::open(&path).err(), Some(StoreError::Missing { .. }));
     assert!(!path.exists());
     let db = filled(&dir);
-    assert!(matches!(LogDb::open(&path).err(), Some(StoreError::InUse { .. })));
+    assert_matches!(LogDb::open(&path).err(), Some(StoreError::InUse { .. }));
     drop(db);
-    assert!(matches!(LogDb::create(&path).err(), Some(StoreError::Exists { .. })));
+    assert_matches!(LogDb::create(&path).err(), Some(StoreError::Exists { .. }));
 }

@@ -1,5 +1,6 @@
 //! Tests of the `state` database, including that a partial write after a crash or damage is always detected.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
@@ -262,7 +263,7 @@ fn a_corrupt_or_truncated_checkpoint_is_an_error() {
     ];
     for (number, damage) in damages.into_iter().enumerate() {
         let read = read_after(damage);
-        assert!(matches!(read, Err(StoreError::Damaged { what: "checkpoint", .. })), "{number}: {read:?}");
+        assert_matches!(read, Err(StoreError::Damaged { what: "checkpoint", .. }), "{number}: {read:?}");
     }
 }
 
@@ -275,7 +276,7 @@ fn a_snapshot_holds_everything_and_opens_elsewhere() {
     write(&db, 41..=60);
     let snapshot = dir.path().join("snapshot");
     db.snapshot_to(&snapshot).expect("a snapshot");
-    assert!(matches!(db.snapshot_to(&snapshot), Err(StoreError::Exists { .. })));
+    assert_matches!(db.snapshot_to(&snapshot), Err(StoreError::Exists { .. }));
     write(&db, 61..=70);
 
     let other = temporary();
@@ -315,12 +316,12 @@ fn a_replacement_that_a_crash_interrupted_leaves_the_old_or_the_new_one() {
 fn open_does_not_create_and_create_does_not_overwrite() {
     let dir = temporary();
     let path = dir.path().join("state");
-    assert!(matches!(StateDb::open(&path), Err(StoreError::Missing { .. })));
+    assert_matches!(StateDb::open(&path).err(), Some(StoreError::Missing { .. }));
     assert!(!path.exists());
     drop(made(&dir));
-    assert!(matches!(StateDb::create(&path), Err(StoreError::Exists { .. })));
+    assert_matches!(StateDb::create(&path).err(), Some(StoreError::Exists { .. }));
     let missing = Path::new("/nonexistent/snapshot");
-    assert!(matches!(StateDb::replace(&path, missing), Err(StoreError::Missing { .. })));
+    assert_matches!(StateDb::replace(&path, missing), Err(StoreError::Missing { .. }));
     assert!(StateDb::open(&path).is_ok());
 }
 
@@ -346,6 +347,6 @@ fn a_damaged_table_is_an_error_rather_than_a_missing_row() {
     fs::write(&table, bytes).expect("a table is written");
     let db = StateDb::open(&path).expect("table blocks are only read when they are needed");
     let error = (1..=2000).find_map(|seq| db.get(seq).err()).expect("a damaged row is not just missing");
-    assert!(matches!(error, StoreError::Damaged { .. }), "{error}");
+    assert_matches!(error, StoreError::Damaged { .. }, "{error}");
     assert!(db.range(0, usize::MAX, usize::MAX).is_err());
 }

@@ -1,5 +1,6 @@
 //! Tests of the write-ahead log: segment reuse, half-written records and damage.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -50,7 +51,7 @@ fn found(path: &Path) -> Vec<Vec<u8>> {
 
 fn refusal(path: &Path) -> String {
     let refusal = Wal::open(path, Shape::SMALL).expect_err("it must not open");
-    assert!(matches!(refusal, StoreError::Damaged { .. }), "{refusal}");
+    assert_matches!(refusal, StoreError::Damaged { .. }, "{refusal}");
     refusal.to_string()
 }
 
@@ -65,9 +66,9 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 fn a_wal_is_created_once_and_must_exist() {
     let dir = TempDir::new().expect("a temporary directory");
     let path = dir.path().join("wal");
-    assert!(matches!(Wal::open(&path, Shape::SMALL), Err(StoreError::Missing { .. })));
+    assert_matches!(Wal::open(&path, Shape::SMALL), Err(StoreError::Missing { .. }));
     let mut wal = Wal::create(&path, Shape::SMALL, b"nothing").expect("a WAL");
-    assert!(matches!(Wal::create(&path, Shape::SMALL, b"other"), Err(StoreError::Exists { .. })));
+    assert_matches!(Wal::create(&path, Shape::SMALL, b"other"), Err(StoreError::Exists { .. }));
     assert_eq!(found(&path), [b"nothing"]);
     wal.append(0, put(b"one")).expect("it is written");
     assert_eq!(found(&path), [&b"nothing"[..], b"one"]);

@@ -1,5 +1,7 @@
 //! Changes the rules and accounts of a site while its jobs run.
 
+use std::assert_matches;
+
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
@@ -81,7 +83,7 @@ impl Site {
             AccountChange::NewPassword => {
                 let credential = Credential::Password { version: account.password_version };
                 let reply = self.cluster.replica.submit(Actor { user: user.into(), credential }, None, new_password);
-                assert!(matches!(reply.outcome, Outcome::Done(_)), "{:?}", reply.outcome);
+                assert_matches!(reply.outcome, Outcome::Done(_), "{:?}", reply.outcome);
             }
             AccountChange::PasswordReset => self.cluster.run(new_password),
             AccountChange::Disabling => self.cluster.run(set_disabled(user, true)),

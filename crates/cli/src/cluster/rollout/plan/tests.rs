@@ -1,5 +1,7 @@
 //! Examples of rollout steps, and checks of safety and progress from every state of up to five pods.
 
+use std::assert_matches;
+
 use super::*;
 
 /// A pod's revision, `o` (old) or `n` (new), and its state: `R` (ready), `S` (started but not ready), `O` (running but
@@ -104,7 +106,7 @@ fn a_correction_replaces_crashing_pods_without_delay() {
 fn nothing_is_evicted_on_a_stale_status_or_before_all_pods_are_available() {
     let (set, pods) = cluster(&["oR", "oR", "nR"]);
     for set in [StatefulSet { available: 2, ..set.clone() }, StatefulSet { is_observed: false, ..set }] {
-        assert!(matches!(next(&set, &pods), Step::Wait(_)));
+        assert_matches!(next(&set, &pods), Step::Wait(_));
     }
 }
 
