@@ -30,8 +30,12 @@ const DAY_MS: u64 = 86_400_000;
 /// The timeout for a response, which allows for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// That password's hash, with a salt that stays the same, so that the journal's digests do.
+/// That password's hash at the smallest cost, which a check takes from the hash. The salt is fixed, so that the journal's
+/// digests are too.
 pub(crate) const HASH: &str =
+    "$argon2id$v=19$m=8,t=1,p=1$cXVhcnRlcm1hc3RlcnNhbHQ$tbQAbEhFQensJMtpqLMRQgRpSOPrkUFaHQi+9NJcNw4";
+/// The same at the product's cost, for the tests of logins, whose checks have to queue as they do in a node.
+pub(super) const REAL_HASH: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$cXVhcnRlcm1hc3RlcnNhbHQ$aVKEqOgac8jtrtwv3EPl5S4kjRcKGLAEPPA8Mkggvjs";
 
 /// A moment and the UTC days around it.
@@ -61,6 +65,15 @@ impl Cluster {
 
     /// Like [`Cluster::new`], for a test whose subject is a certain rules version.
     pub(crate) fn under(rules: Rules) -> Cluster {
+        Cluster::create(rules, HASH)
+    }
+
+    /// Like [`Cluster::under`], but checking the administrator's password takes as long as in a node.
+    pub(super) fn with_real_hash(rules: Rules) -> Cluster {
+        Cluster::create(rules, REAL_HASH)
+    }
+
+    fn create(rules: Rules, hash: &str) -> Cluster {
         let in_memory = Arc::new(InMemory::new(stamp(BEGIN)));
         let init = InitCluster {
             cluster_id: "0b7c9a54-3f0e-4b6e-9a51-5a1f6f3c2d10".into(),
@@ -68,7 +81,7 @@ impl Cluster {
             zone: "UTC".into(),
             node: NodeAddress { name: "n1".into(), peer: "127.0.0.1:8090".into(), api: "http://127.0.0.1:8089".into() },
             admin: "admin".into(),
-            password: HASH.into(),
+            password: hash.into(),
         };
         let actor = Actor { user: "system".into(), credential: Credential::System };
         in_memory.submit(actor.clone(), None, Command::InitCluster(init));

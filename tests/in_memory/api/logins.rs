@@ -8,9 +8,9 @@ use quartermaster_core::domain::account::MAX_TOKENS_PER_USER;
 use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
-use quartermaster_core::domain::state::FIRST_RULES;
+use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 
-use super::fixture::{Cluster, HASH, PASSWORD, basic};
+use super::fixture::{Cluster, PASSWORD, REAL_HASH, basic};
 
 const LOGINS: usize = 10_000;
 /// Few enough accounts that their first logins, all at once, fit into the queue for argon2.
@@ -52,7 +52,7 @@ fn here() -> IpAddr {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_logins_of_one_account_succeed_and_keep_at_most_a_thousand_tokens() {
-    let cluster = Arc::new(Cluster::new());
+    let cluster = Arc::new(Cluster::with_real_hash(NEWEST_RULES));
     let found = statuses(&cluster, here(), (0..LOGINS).map(|_| body("admin", PASSWORD))).await;
     assert!(found.iter().all(|status| *status == 200), "{found:?}");
     let state = cluster.in_memory.view().state.clone();
@@ -61,7 +61,7 @@ async fn ten_thousand_logins_of_one_account_succeed_and_keep_at_most_a_thousand_
 
 #[tokio::test]
 async fn logins_make_room_for_an_api_token_since_rules_7() {
-    let cluster = Arc::new(Cluster::under(FIRST_RULES));
+    let cluster = Arc::new(Cluster::with_real_hash(FIRST_RULES));
     statuses(&cluster, here(), (0..MAX_TOKENS_PER_USER).map(|_| body("admin", PASSWORD))).await;
     assert_eq!(cluster.ask_as("admin", "POST", "/api/v1/tokens", "{}").await.0, 409);
     cluster.upgrade();
@@ -72,9 +72,9 @@ async fn logins_make_room_for_an_api_token_since_rules_7() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ten_thousand_logins_of_many_accounts_succeed() {
-    let cluster = Arc::new(Cluster::new());
+    let cluster = Arc::new(Cluster::with_real_hash(NEWEST_RULES));
     for number in 0..ACCOUNTS {
-        let (name, password) = (Name::from(account(number)), Name::from(HASH));
+        let (name, password) = (Name::from(account(number)), Name::from(REAL_HASH));
         let command = UserCommand::CreateUser { name, password, roles: Set::new(), slave: None, source: None };
         cluster.in_memory.submit(admin(), None, Command::User(command));
     }
@@ -86,7 +86,7 @@ async fn ten_thousand_logins_of_many_accounts_succeed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_passwords_from_one_address_lock_out_no_other_address() {
-    let cluster = Arc::new(Cluster::new());
+    let cluster = Arc::new(Cluster::with_real_hash(NEWEST_RULES));
     assert_eq!(statuses(&cluster, here(), std::iter::once(body("admin", PASSWORD))).await, [200]);
     let elsewhere = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
     let guesses = (0..500).map(|number| body("admin", &format!("guess number {number}")));
@@ -102,7 +102,7 @@ async fn wrong_passwords_from_one_address_lock_out_no_other_address() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recreated_user_does_not_accept_the_old_password() {
-    let cluster = Cluster::new();
+    let cluster = Cluster::with_real_hash(NEWEST_RULES);
     let create =
         |password: &str| format!("{{\"name\": \"ann\", \"password\": \"{password}\", \"roles\": [\"viewer\"]}}");
     let login = |password: &'static str| {
@@ -123,7 +123,7 @@ async fn a_recreated_user_does_not_accept_the_old_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn too_many_wrong_passwords_lock_a_user_out_from_that_address() {
-    let cluster = Cluster::new();
+    let cluster = Cluster::with_real_hash(NEWEST_RULES);
     let body = "{\"username\": \"admin\", \"password\": \"not this one\"}";
     for _ in 0..5 {
         let (response, _) = cluster.ask("POST", "/api/v1/login", HeaderMap::new(), body).await;
