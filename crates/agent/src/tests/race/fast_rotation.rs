@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use fastrand::Rng;
+use quartermaster_testkit::seeds::seeds;
 
 use super::{Change, LOG, SCHEDULE, Schedule, gzip, watching};
 use crate::config::Existing;
@@ -270,7 +271,7 @@ fn three_rotations_at_any_point_of_a_scan_lose_nothing() {
 fn rotations_that_are_spread_over_several_scans_lose_nothing() {
     let mut failures = Vec::new();
     // With the last five seeds, a scan finds the first archive while that is still empty.
-    for seed in (0..300).chain([2273, 5058, 6534, 7177, 7203]) {
+    for seed in seeds(0..300).chain([2273, 5058, 6534, 7177, 7203]) {
         let mut random = Rng::with_seed(seed);
         let style = STYLES[random.usize(..STYLES.len())];
         let mut race = rotating(style, if random.bool() { "" } else { "*.log" }, random.usize(..3), 5);
