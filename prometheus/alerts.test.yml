@@ -784,6 +784,35 @@ tests:
       - { series: 'up{job="quartermaster",cluster="eu-1",namespace="prod",service="qm-peers",pod="qm-0",instance="qm-0"}', values: '_x6 1x20' }
     alert_rule_test:
       - { eval_time: 20m, alertname: InsufficientMembers }
+  # The only voter of `good` has lost its standby. In `bad`, the standby is up, but cannot stand in for two of three voters.
+  # In `lost`, nothing else is left.
+  - name: a standby does not count as a member
+    interval: 1m
+    input_series:
+      - { series: 'up{job="quartermaster",cluster="good",instance="n1"}', values: '1x10' }
+      - { series: 'up{job="quartermaster",cluster="good",instance="s1"}', values: '0x10' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",cluster="good",instance="n1"}', values: '1x10' }
+      - { series: 'quartermaster_standby_up{job="quartermaster",cluster="good",instance="n1",name="s1"}', values: '0x10' }
+      - { series: 'up{job="quartermaster",cluster="bad",instance="n1"}', values: '1x10' }
+      - { series: 'up{job="quartermaster",cluster="bad",instance="n2"}', values: '0x10' }
+      - { series: 'up{job="quartermaster",cluster="bad",instance="n3"}', values: '0x10' }
+      - { series: 'up{job="quartermaster",cluster="bad",instance="s1"}', values: '1x10' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",cluster="bad",instance="s1"}', values: '3x10' }
+      - { series: 'quartermaster_standby_up{job="quartermaster",cluster="bad",instance="s1",name="s1"}', values: '1x10' }
+      - { series: 'quartermaster_raft_state{job="quartermaster",cluster="bad",instance="s1",state="learner"}', values: '1x10' }
+      - { series: 'up{job="quartermaster",cluster="lost",instance="n1"}', values: '0x10' }
+      - { series: 'up{job="quartermaster",cluster="lost",instance="s1"}', values: '1x10' }
+      - { series: 'quartermaster_raft_voters{job="quartermaster",cluster="lost",instance="s1"}', values: '1x10' }
+      - { series: 'quartermaster_standby_up{job="quartermaster",cluster="lost",instance="s1",name="s1"}', values: '1x10' }
+      - { series: 'quartermaster_raft_state{job="quartermaster",cluster="lost",instance="s1",state="learner"}', values: '1x10' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: InsufficientMembers
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
+            exp_annotations: { summary: At least half of the members cannot be scraped (1 up), runbook_url: docs/reference/alerts.md#insufficientmembers }
+          - exp_labels: { severity: critical, job: quartermaster, cluster: lost }
+            exp_annotations: { summary: At least half of the members cannot be scraped (0 up), runbook_url: docs/reference/alerts.md#insufficientmembers }
   - name: half of four members are down, two of five
     interval: 1m
     input_series:

@@ -191,6 +191,8 @@ names! {
     RAFT_TERM = "quartermaster_raft_term";
     RAFT_VOTERS = "quartermaster_raft_voters";
     RAFT_LEARNERS = "quartermaster_raft_learners";
+    STANDBY_UP = "quartermaster_standby_up";
+    STANDBY_BEHIND = "quartermaster_standby_behind_records";
     JOURNAL_SEQ = "quartermaster_journal_applied_seq";
     HEALTHCHECK = "quartermaster_healthcheck";
     CLUSTER_SHARDS_LIMIT = "cluster_shards_limit";
@@ -405,7 +407,9 @@ pub const ALL: &[Metric] = &[
     scraped(RAFT_STATE, "Raft role of this node; 1 for the current state.", &["state"]),
     scraped(RAFT_TERM, "Current Raft term.", &[]),
     scraped(RAFT_VOTERS, "Number of voting members.", &[]),
-    scraped(RAFT_LEARNERS, "Number of learners (non-voting members).", &[]),
+    scraped(RAFT_LEARNERS, "Number of learners (non-voting members), including standbys.", &[]),
+    scraped(STANDBY_UP, "Whether a standby responds to this node.", &["name"]),
+    scraped(STANDBY_BEHIND, "Number of records by which a standby lags; absent until it has responded to this node.", &["name"]),
     scraped(JOURNAL_SEQ, "Position of the last journal record applied by this node.", &[]),
     recorded(RAFT_LEADER_CHANGES, Counter, "Leader changes seen by this node."),
     recorded(RAFT_LAST_LOG_INDEX, Gauge, "Index of the last entry in this node's log."),

@@ -15,4 +15,5 @@ pub(crate) mod outages;
 mod prepared;
 mod replacement;
 mod serve_form;
+mod standby;
 mod twins;

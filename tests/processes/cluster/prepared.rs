@@ -243,7 +243,7 @@ fn a_node_that_listens_elsewhere_names_the_setting() {
 #[test]
 fn wrong_hosts_and_files_are_refused() {
     let mut cluster = Cluster::unformed();
-    for arguments in ["n1:8090", "../n1", "n1.a n1.b", "n1,,n2", "n1 --zone Mars"] {
+    for arguments in ["n1:8090", "../n1", "n1.a n1.b", "n1,,n2", "n1 --zone Mars", "n1 --standby"] {
         prepare(&cluster, arguments).exits(2);
     }
     assert!(!cluster.setup("operator").exists());

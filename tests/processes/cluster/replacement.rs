@@ -29,6 +29,8 @@ fn a_replacement_that_could_not_work_changes_nothing() {
         ("--operator-dir operator-2 --replace n3 --host quartermaster", 2, "quartermaster"),
         ("--operator-dir operator-2 --replace n3 n2", 6, "n2 is up"),
         ("--operator-dir operator-2 --replace n3 --out-dir /proc", 2, "cannot write /proc"),
+        ("--operator-dir operator-2 n3.invalid", 2, "node n3 is not on n3.invalid"),
+        ("--operator-dir operator-2 --standby n3.invalid", 2, "node n3 is not on n3.invalid"),
         ("--replace n3", 2, "node n1 does not trust the CA in --operator-dir"),
         ("n4", 2, "node n1 does not trust the CA in --operator-dir"),
     ] {

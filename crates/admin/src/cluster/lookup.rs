@@ -38,6 +38,31 @@ pub(super) fn by_name_or_host<'a>(
     Ok(on_host.pop())
 }
 
+/// Fails if a member on another host has the name of the requested node. Its file would be overwritten, and the new
+/// machine would get its identity.
+pub(super) fn check_name_is_free(cluster: &Cluster, requested: &TicketMember) -> Result<(), Failure> {
+    let Some(member) = members(cluster).find(|member| member.name == requested.name) else { return Ok(()) };
+    if by_name_or_host(std::slice::from_ref(&member), requested)?.is_some() {
+        return Ok(());
+    }
+
+    Err(Failure::usage(is_elsewhere(&member, peer_host(&requested.peer))).hint(
+        "a node is named after the first part of its host name, so give a new node another one; to renew the member \
+         for a move, pass its current host, and the new one with --host",
+    ))
+}
+
+/// Says that a node is not on the host that the operator has named.
+pub(super) fn is_elsewhere(node: &TicketMember, host: &str) -> String {
+    format!("node {} is not on {host}: its addresses are {} and {}", node.name, node.api, node.peer)
+}
+
+/// Returns true if the member or former member with this name is marked as a standby.
+pub(super) fn is_standby(cluster: &Cluster, name: &str) -> bool {
+    cluster.members.iter().any(|member| member.name == name && member.standby)
+        || cluster.former_members.iter().any(|former| former.name == name && former.standby)
+}
+
 pub(super) fn members(cluster: &Cluster) -> impl Iterator<Item = TicketMember> {
     cluster.members.iter().cloned().map(|Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api })
 }

@@ -15,7 +15,9 @@ use quartermaster_client::types::{Cluster, Member};
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::is_name;
+use quartermaster_core::domain::state::RULES_19;
 use quartermaster_presentation::health::quoted;
+use quartermaster_replica::needs_upgrade;
 use quartermaster_server::setup::{
     IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
     served_hosts,
@@ -34,6 +36,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster cluster prepare --name eu-1 --zone Europe/Berlin n1.example n2.example n3.example
   quartermaster cluster prepare n4.example n5.example
+  quartermaster cluster prepare --standby s1.dc2.example
   quartermaster cluster prepare --replace n2.example
 
 The first run creates the CA and the files for a new cluster. Later runs contact the cluster: a new
@@ -91,6 +94,10 @@ pub(crate) struct Prepare {
     /// addresses, and their ports unless you pass others
     #[arg(long)]
     replace: bool,
+    /// Add the nodes as standbys, which replicate everything but do not vote. A standby stays one when it is renewed or
+    /// replaced
+    #[arg(long)]
+    standby: bool,
 }
 
 /// What the file for a node of an existing cluster will contain.
@@ -101,6 +108,8 @@ struct Plan<'a> {
     member: Option<&'a Member>,
     /// The names for the API certificate.
     hosts: Vec<String>,
+    /// True if a new ticket is for a standby.
+    is_standby: bool,
 }
 
 /// A prepared file, and its row in the command's output.
@@ -162,6 +171,11 @@ impl Prepare {
 
     /// Creates a CA and the files of a new cluster.
     fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<WrittenFile>, Failure> {
+        if self.standby {
+            let message = format!("cannot add a standby: {} has no CA", self.operator_dir.display());
+            return Err(Failure::usage(message)
+                .hint("pass the cluster's --operator-dir; for a new cluster, first prepare and start its voters"));
+        }
         check_name("--name", &self.name).map_err(failure)?;
         check_zone(&self.zone).map_err(failure)?;
 
@@ -258,7 +272,7 @@ impl Prepare {
         }
 
         let mut written = Vec::new();
-        for Plan { node, member, hosts } in plans {
+        for Plan { node, member, hosts, is_standby } in plans {
             let (mut ticket, purpose) = match member {
                 Some(member) if !self.replace => {
                     let ticket = Ticket {
@@ -276,8 +290,8 @@ impl Prepare {
                         client.remove_member(lost.id).await?;
                         context.out.say(&format!("removed node {} ({})", lost.id, lost.name));
                     }
-                    let (ticket, _expires) = ticket::request(&client, &authority, VALID, &hosts).await?;
-                    (ticket, "join")
+                    let (ticket, _expires) = ticket::request(&client, &authority, VALID, &hosts, is_standby).await?;
+                    (ticket, if is_standby { "join as a standby" } else { "join" })
                 }
             };
 
@@ -326,6 +340,10 @@ impl Prepare {
         cluster: &'a Cluster,
         wanted: Vec<TicketMember>,
     ) -> Result<Vec<Plan<'a>>, Failure> {
+        if self.standby && cluster.rules < RULES_19.number() {
+            return Err(Failure::refused(needs_upgrade("a standby").to_string()));
+        }
+
         let wanted = if self.replace {
             replace::resolve(cluster, wanted, self.api_port, self.peer_port)?
         } else {
@@ -346,6 +364,10 @@ impl Prepare {
         for node in wanted {
             let member = cluster.members.iter().find(|member| member.name == node.name);
             if let Some(member) = member {
+                if self.standby && !self.replace && !member.standby {
+                    return Err(Failure::usage(format!("node {} is a member, and not a standby", member.name))
+                        .hint("to make it a standby, stop it, empty its data directory, and add --replace"));
+                }
                 warn_of_new_addresses(member, &node);
             }
 
@@ -358,7 +380,8 @@ impl Prepare {
             if self.replace || member.is_none() {
                 ticket::check_trust(&trial, staying.iter().copied())?;
             }
-            plans.push(Plan { node, member, hosts });
+            let is_standby = self.standby || (self.replace && lookup::is_standby(cluster, &node.name));
+            plans.push(Plan { node, member, hosts, is_standby });
         }
         Ok(plans)
     }
@@ -373,7 +396,8 @@ impl Prepare {
             Some(member) if member.name != requested.name => {
                 lookup::with_ports(member.clone(), self.api_port, self.peer_port)
             }
-            Some(_) | None => Ok(requested),
+            Some(_) => Ok(requested),
+            None => lookup::check_name_is_free(cluster, &requested).map(|()| requested),
         }
     }
 

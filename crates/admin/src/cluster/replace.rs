@@ -46,11 +46,12 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
         )));
     };
 
-    let mut commands = format!("`quartermaster cluster prepare {host}`");
+    let flag = if lookup::is_standby(cluster, &old.name) { "--standby " } else { "" };
+    let mut commands = format!("`quartermaster cluster prepare {flag}{host}`");
     if cluster.members.iter().any(|member| member.id == old.id) {
         commands = format!("`quartermaster cluster remove {}`, and then {commands}", quoted(&old.name));
     }
-    let message = format!("node {} is not on {host}: its addresses are {} and {}", old.name, old.api, old.peer);
+    let message = lookup::is_elsewhere(old, host);
     Err(Failure::usage(message).hint(format!("check the host name; to use another host, run {commands}")))
 }
 
@@ -71,7 +72,7 @@ mod tests {
 
     use super::*;
 
-    /// Node `n1` is a member with two hosts and unusual ports, and `n2` was removed.
+    /// Node `n1` is a member with two hosts and unusual ports, and the standby `n2` was removed.
     fn cluster() -> Cluster {
         let member = Member {
             id: 1,
@@ -85,6 +86,7 @@ mod tests {
             name: "n2".into(),
             peer: "n2.example:9001".into(),
             api: "https://n2.example:9000".into(),
+            standby: true,
         };
         Cluster { node: 1, members: vec![member], former_members: vec![former], ..Cluster::default() }
     }
@@ -118,10 +120,20 @@ mod tests {
                 "n1.exmaple",
                 "run `quartermaster cluster remove n1`, and then `quartermaster cluster prepare n1.exmaple`",
             ),
-            ("n2.exmaple", "run `quartermaster cluster prepare n2.exmaple`"),
+            ("n2.exmaple", "run `quartermaster cluster prepare --standby n2.exmaple`"),
         ] {
             let error = addresses(&cluster(), host, [None, None]);
             assert!(error.starts_with("error: ") && error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_name_of_a_member_is_free_only_on_its_own_hosts() {
+        for (host, is_free) in [("n1.example", true), ("n1", true), ("n2.dc2.example", true), ("n1.dc2.example", false)]
+        {
+            let name = host.split('.').next().unwrap().to_owned();
+            let node = TicketMember { id: 1, name, peer: format!("{host}:8090"), api: format!("https://{host}:8089") };
+            assert_eq!(lookup::check_name_is_free(&cluster(), &node).is_ok(), is_free, "{host}");
         }
     }
 

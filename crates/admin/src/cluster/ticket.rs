@@ -56,7 +56,8 @@ impl ServerCommand for TicketArgs {
         new_credential::check_writable(&self.out)?;
         let client = context.client.connect()?;
 
-        let (ticket, expires) = request(&client, &authority, self.ttl, &hosts).await?;
+        let standby = false;
+        let (ticket, expires) = request(&client, &authority, self.ttl, &hosts, standby).await?;
         let output = json!({ "node": ticket.node, "expires": expires, "ticket_file": self.out, "hosts": hosts });
         const FIELDS: [Field; 4] = [
             ("Node", "/node", Kind::Plain),
@@ -159,8 +160,9 @@ pub(super) async fn request(
     authority: &ClusterCa,
     ttl: Duration,
     hosts: &[String],
+    standby: bool,
 ) -> Result<(Ticket, types::Timestamp), Failure> {
-    let grant = Grant::request(client, ttl).await.map_err(failure)?;
+    let grant = Grant::request(client, ttl, standby).await.map_err(failure)?;
     let types::Ticket { node, expires, .. } = grant.granted;
     let members = grant.granted.members.clone();
 

@@ -155,6 +155,7 @@ pub(super) fn cluster(live: schema::Cluster, past: &State) -> schema::Cluster {
         id: *id,
         name: node.address.name.to_string(),
         role: schema::MemberRole::Unknown,
+        standby: past.nodes.standbys.contains(id),
         peer: node.address.peer.to_string(),
         api: node.address.api.to_string(),
         ..schema::Member::default()

@@ -16,7 +16,7 @@ use quartermaster_presentation::address::{API_HINT, api_host, check_peer};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::furthest;
 use quartermaster_system::identity;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::print::{self, Field, Kind};
@@ -64,7 +64,7 @@ pub(super) enum ClusterCommand<S: Server> {
     /// List the members
     #[command(visible_alias = "ls", aliases = ["list"])]
     Members,
-    /// Promote a learner (non-voting member) to a voter once it has caught up
+    /// Promote a learner (non-voting member) or a standby to a voter once it has caught up
     Promote {
         /// Node id or name
         node: String,
@@ -140,7 +140,7 @@ impl<S: Server> ClusterCommand<S> {
             ClusterCommand::Site { file } => site(context, file.as_deref()).await,
             ClusterCommand::Members => {
                 let cluster = status::cluster(&context.client.connect()?).await?;
-                context.out.list(&json!({ "items": cluster.part(pointer!(Cluster.members)) }), &MEMBERS)
+                list_members(context, cluster.rows(pointer!(Cluster.members)).to_vec())
             }
             ClusterCommand::Promote { node, wait } => promote(context, &node, wait).await,
             ClusterCommand::Remove { node, yes } => {
@@ -188,6 +188,16 @@ async fn update(context: &Context, node: &str, addresses: &MemberAddresses) -> R
             if let Some(address) = address {
                 member[field] = json!(address);
             }
+        }
+    }
+    list_members(context, members)
+}
+
+/// Lists members. In JSON, a standby has the role `learner` and a field of its own, as in the API.
+fn list_members(context: &Context, mut members: Vec<Value>) -> Result<(), Failure> {
+    if !context.out.is_json() {
+        for standby in members.iter_mut().filter(|member| member["standby"] == true) {
+            standby["role"] = json!("standby");
         }
     }
     context.out.list(&json!({ "items": members }), &MEMBERS)

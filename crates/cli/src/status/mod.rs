@@ -343,12 +343,17 @@ fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {
         ("Leader", leader.map_or_else(|| "none".to_owned(), |leader| format!("{} (node {})", leader.name, leader.id))),
         ("Term", cluster.term.to_string()),
         ("Voters", format!("{} of {} up, can lose {}", voters.up, voters.all, voters.can_lose())),
+    ];
+    for standby in cluster.members.iter().filter(|member| member.standby) {
+        lines.push(("Standby", format!("{}: {}", standby.name, health::standby_progress(standby, times::minutes))));
+    }
+    lines.extend([
         ("Applied", cluster.applied_seq.to_string()),
         ("Digest", cluster.digest.clone()),
         ("Time", format!("{}, {}", times::seconds(cluster.time), time::difference(cluster))),
         ("Day", format!("{}, ends {}", cluster.day, times::minutes(cluster.day_ends))),
         ("Active group", cluster.active_group.clone()),
-    ];
+    ]);
     lines.extend(times::zone_name().map(|zone| ("Time zone", zone.to_owned())));
     if let Some(origin) = cluster.restored_from.first() {
         lines.push(("Restored", format!("from cluster {}, at record {}", origin.cluster_id, origin.seq)));

@@ -114,9 +114,15 @@ fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
 
 fn node_row(visit: &Visit, member: &Member) -> Vec<Cell> {
     let (role, actions): (_, &[ActionId]) = match member.role {
+        _ if member.standby && !health::is_up(member) => {
+            (Cell::badge(Tone::Warning, "standby, down"), &[ActionId::RemoveNode])
+        }
         _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &[ActionId::RemoveNode]),
         _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk unresponsive"), &[ActionId::RemoveNode]),
-        MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &[ActionId::PromoteNode, ActionId::RemoveNode]),
+        MemberRole::Learner => {
+            let role = if member.standby { "standby" } else { "learner" };
+            (Cell::badge(Tone::Info, role), &[ActionId::PromoteNode, ActionId::RemoveNode])
+        }
         // Without a majority, the last known leader no longer leads.
         _ if visit.is_stale() => (Cell::badge(Tone::Warning, "voter"), &[]),
         MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &[ActionId::RemoveNode]),

@@ -255,6 +255,8 @@ pub enum Event {
     LossesReopened(ReopenLosses),
     /// What was left of some estimates was removed.
     EstimatesDropped(Box<UsageCorrected>),
+    /// A node was marked as a standby, or its mark was cleared.
+    StandbySet { node: u64, is_standby: bool },
 }
 
 /// A usage report and its result.

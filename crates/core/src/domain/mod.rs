@@ -120,8 +120,10 @@ fn decide_command<'a>(
         Command::ForgetSlave { slave } => slave::forget(state, slave),
         Command::User(command) => account::decide(state, intent, command),
         Command::Ticket(TicketCommand::Create(create)) => cluster::node::create_ticket(state, create),
+        Command::Ticket(TicketCommand::CreateStandby(create)) => cluster::node::create_standby_ticket(state, create),
         Command::Ticket(TicketCommand::Revoke { node }) => cluster::node::revoke_ticket(state, *node),
         Command::Node(NodeCommand::Join(join)) => cluster::node::join(state, join),
+        Command::Node(NodeCommand::EndStandby { node }) => Ok(cluster::node::end_standby(state, *node)),
         Command::Node(NodeCommand::Remove { node }) => cluster::node::remove(state, *node),
         Command::Node(NodeCommand::Update { node, address }) => cluster::node::update(state, *node, address),
         Command::Mark => Ok(vec![Event::StateMarked]),
@@ -215,6 +217,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::TicketCreated { ticket } => cluster::node::ticket_created(state, ticket),
         Event::TicketsEnded { nodes } => cluster::node::tickets_ended(state, nodes),
         Event::NodeJoined { node, address } => cluster::node::joined(state, *node, address),
+        Event::StandbySet { node, is_standby } => cluster::node::standby_set(state, *node, *is_standby),
         Event::NodeRemoved { node } => cluster::node::removed(state, *node),
         Event::DaySettled { day, totals } => accounting::withdrawal::day_settled(state, *day, totals),
         Event::StateMarked => {}

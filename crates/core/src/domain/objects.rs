@@ -93,7 +93,9 @@ impl Event {
             Event::NodeJoined { node, address } => {
                 Objects::from([(Main, Object::Label(&address.name)), (Context, Object::Node(*node))])
             }
-            Event::NodeRemoved { node } => Objects::from([(Affected, Object::Node(*node))]),
+            Event::NodeRemoved { node } | Event::StandbySet { node, .. } => {
+                Objects::from([(Affected, Object::Node(*node))])
+            }
             Event::TicketCreated { .. } | Event::ClusterRestored(_) => Objects::from([(Context, Object::AllNodes)]),
 
             Event::KeyTrusted { key } => {

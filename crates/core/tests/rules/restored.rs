@@ -4,7 +4,7 @@ use std::assert_matches;
 
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand, ChangeSchedule, MAX_BACKUP_MS};
-use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
+use quartermaster_core::domain::cluster::node::{CreateTicket, JoinNode, NodeAddress, NodeCommand, TicketCommand};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
@@ -95,6 +95,30 @@ fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
     assert!(state.accounts.tokens.is_empty(), "unless they are to end");
     assert_eq!(state.ancestors.iter().map(|known| known.cluster_id.as_str()).collect::<Vec<_>>(), ["new-1", "7f4c"]);
     assert!(reloaded(state) == *state);
+}
+
+#[test]
+fn a_standby_keeps_its_mark_until_it_is_promoted_or_rescued() {
+    let mut world = world();
+    let standbys = |world: &World| reloaded(&world.ledger.state).nodes.standbys.into_iter().collect::<Vec<_>>();
+    for _ in 2..=5 {
+        let ticket = CreateTicket { hash: [1; 32], ttl_ms: HOUR };
+        world.run(world.admin(), Command::Ticket(TicketCommand::CreateStandby(ticket)));
+    }
+    for node in 2..=4 {
+        let address = NodeAddress { name: "s".into(), peer: "h:1".into(), api: "https://h:2".into() };
+        world.run(system(), Command::Node(NodeCommand::Join(JoinNode { node, hash: [1; 32], address })));
+    }
+    assert_eq!(standbys(&world), [2, 3, 4, 5]);
+
+    // All tickets expire, including that of node 5, which has never joined.
+    world.now += HOUR;
+    world.pass();
+    assert_eq!(standbys(&world), [2, 3, 4]);
+
+    world.run(system(), Command::Node(NodeCommand::EndStandby { node: 2 }));
+    world.run(system(), restore("7f4c", "new", 3, world.now, false));
+    assert_eq!(standbys(&world), [4], "a removed standby keeps its mark for its replacement");
 }
 
 #[test]

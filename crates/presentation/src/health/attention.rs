@@ -7,14 +7,15 @@ use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Messa
 
 use super::{
     Advice, Fact, Finding, Kind, REGAIN_MAJORITY, Schedule, Visibility, Voters, are_apart, backups, certificates, disk,
-    furthest, is_catching_up, is_rejected, kinds, node_name, time_problem, upgrade, why_not_working, working_voters,
+    furthest, is_catching_up, is_rejected, kinds, node_name, standby, time_problem, upgrade, why_not_working,
+    working_voters,
 };
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
 /// always in flight.
-const MAX_LAG: u64 = 10_000;
+pub(super) const MAX_LAG: u64 = 10_000;
 
-const RENEW_CERTIFICATES: &str =
+pub(super) const RENEW_CERTIFICATES: &str =
     "renew the expired certificates, because nodes reject them; see docs/operate/certificates.md";
 const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";
 
@@ -61,6 +62,7 @@ pub fn findings<'a>(
     all.extend(members.iter().filter_map(lookups));
     all.extend(members.iter().filter(|member| member.overloaded).map(overload));
     all.extend(broken_links(cluster));
+    all.extend(standby::findings(cluster, &time));
     all.extend(two_voters(cluster));
     all.extend(shared_machine(cluster));
 
@@ -105,6 +107,12 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
 
     let applied = furthest(cluster);
     for member in cluster.members.iter().filter(|member| !is_rejected(cluster, member)) {
+        // The cluster does not depend on a standby, so one that is not current is only a warning.
+        if member.standby {
+            all.extend(damage(member).filter(|_| member.down_since.is_none()));
+            continue;
+        }
+
         let name = &member.name;
         let (cause, step) = match with_expired_certificates(cluster, member) {
             Some(expired) => (format!(", and the certificates of {} have expired", expired.name), RENEW_CERTIFICATES),
@@ -116,12 +124,7 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
             all.push(error(kinds::NODE_DOWN, name, step, text));
             continue;
         }
-        if !member.damaged_files.is_empty() {
-            let text =
-                move || format!("node {name} has damaged files ({}): replace it", member.damaged_files.join(", "));
-            let step = "replace the node, starting from an empty disk, with `cluster prepare --replace`";
-            all.push(error(kinds::NODE_DAMAGED, name, step, text));
-        }
+        all.extend(damage(member));
 
         // Without a quorum, no node accepts writes. The `no_majority` item covers that, so a node gets its own item
         // only if it has another problem too.
@@ -150,8 +153,18 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
     all
 }
 
+fn damage(member: &Member) -> Option<Finding<'_>> {
+    if member.damaged_files.is_empty() {
+        return None;
+    }
+
+    let text = || format!("node {} has damaged files ({}): replace it", member.name, member.damaged_files.join(", "));
+    let step = "replace the node, starting from an empty disk, with `cluster prepare --replace`";
+    Some(error(kinds::NODE_DAMAGED, &member.name, step, text))
+}
+
 /// Returns the member or the responding node, if its expired certificates keep the two from connecting.
-fn with_expired_certificates<'a>(cluster: &'a Cluster, member: &'a Member) -> Option<&'a Member> {
+pub(super) fn with_expired_certificates<'a>(cluster: &'a Cluster, member: &'a Member) -> Option<&'a Member> {
     let own = cluster.members.iter().find(|own| own.id == cluster.node);
     std::iter::once(member).chain(own).find(|one| certificates::have_expired(one, cluster.time))
 }

@@ -270,6 +270,8 @@ kinds! {
             .alerts(&["ClusterTimeWrong"]);
         NODE_OVERLOADED = Kind::new("node_overloaded", WARNING, "A node turns away some requests")
             .alerts(&["NodeOverloaded"]);
+        STANDBY_BEHIND = Kind::new("standby_behind", WARNING,
+            "A [standby](../operate/site-loss.md#set-up-a-standby) is down, cut off or far behind, so it lacks recent writes");
         BROKEN_LINK = Kind::new("broken_link", WARNING,
             "Two voters work, but cannot reach each other. Ask the leader, since each of them lists the other as down");
         NAME_LOOKUP = Kind::new("name_lookup", WARNING, "A node cannot reliably resolve the host name of another");

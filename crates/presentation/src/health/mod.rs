@@ -13,6 +13,7 @@ mod forecast;
 mod kind;
 pub mod kinds;
 mod ranking;
+mod standby;
 mod upgrade;
 
 pub use attention::{attention, findings, item_of_message, problems, quoted};
@@ -26,6 +27,7 @@ use quartermaster_types::api::{Backup, Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
 pub use ranking::{Digest, MAX_PER_KIND, Row, is_urgent, sort};
+pub use standby::standby_progress;
 pub use upgrade::next_upgrade_step;
 
 /// The next step for a cluster without a majority.

@@ -111,7 +111,10 @@ pub(crate) async fn change_as_leader(shared: &Arc<Shared>, change: MembersCall) 
     let work = async {
         wait_for_earlier_change(shared, raft).await?;
         match change {
-            MembersCall::Promote(node) => promote(raft, node).await,
+            MembersCall::Promote(node) => {
+                promote(raft, node).await?;
+                end_standby(shared, node).await.map_err(after_first_step)
+            }
             MembersCall::Remove(node) => remove(shared, raft, node).await,
             MembersCall::Transfer(node) => transfer(shared, raft, node).await,
             MembersCall::Update { node, peer, api } => update(shared, raft, node, peer, api).await,
@@ -176,6 +179,18 @@ async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
     after.insert(node);
     check_quorum_survives(raft, Some(node), &roles.voters, &after).await?;
     joint::change_voters(raft, &roles.members, after).await
+}
+
+/// Clears the mark of a standby that has become a voter. This comes last, because a standby whose promotion is refused
+/// must not promote itself at its next start.
+async fn end_standby(shared: &Shared, node: u64) -> Result<(), Unavailable> {
+    if !shared.published.newest().state.nodes.standbys.contains(&node) {
+        return Ok(());
+    }
+
+    let command = Command::Node(NodeCommand::EndStandby { node });
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
+    submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
 }
 
 async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {

@@ -386,6 +386,7 @@ pub(crate) fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq:
     let voters: Vec<u64> = membership.voter_ids().collect();
     let furthest_peer = shared.peer_reports.furthest();
     let traffic = shared.peers.traffic();
+    let standbys = shared.published.newest().state.nodes.standbys.clone();
 
     let member = |(&id, member): (&u64, &crate::types::Member)| {
         let last_report = shared.peer_reports.get(id);
@@ -425,6 +426,7 @@ pub(crate) fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq:
             id,
             member: member.clone(),
             role,
+            is_standby: role == MemberRole::Learner && standbys.contains(&id),
             down_since,
             clock_ahead_ms: time::clock_ahead_ms(shared, id),
             round_trip: if shared.peer_reports.is_live(id) {

@@ -232,6 +232,7 @@ impl InMemory {
                 id: 1,
                 member,
                 role: MemberRole::Leader,
+                is_standby: false,
                 applied_seq: Some(state.heads.seq),
                 last_contact_ms: Some(0),
                 down_since: None,

@@ -87,6 +87,8 @@ pub struct MemberStatus {
     pub member: Member,
     /// `leader`, `follower` or `learner`.
     pub role: MemberRole,
+    /// True if the member is a learner that is marked as a standby.
+    pub is_standby: bool,
     /// The last record that the member is known to have applied; `None` if it has not reported one.
     pub applied_seq: Option<u64>,
     /// Number of records by which the member lags the most advanced one; `None` if it has not reported.

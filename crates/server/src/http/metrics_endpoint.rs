@@ -82,6 +82,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let mut text = Exposition::default();
     build_info(&mut text, &status, view.as_ref().map_or_default(|view| &*view.state.cluster_id));
     raft(&mut text, &status);
+    standbys(&mut text, &status);
     let lag = state.context.replica.peer_lag();
     text.gauge(metrics::RAFT_PEER_LAG, lag.into_iter().map(|(peer, lag)| (vec![peer.to_string()], value(lag))));
     health(state, &mut text).await;
@@ -167,6 +168,18 @@ fn raft(text: &mut Exposition, status: &Status) {
     text.one(metrics::RAFT_VOTERS, value(status.members.len() as u64 - learners));
     text.one(metrics::RAFT_LEARNERS, value(learners));
     text.one(metrics::JOURNAL_SEQ, value(status.applied_seq));
+}
+
+fn standbys(text: &mut Exposition, status: &Status) {
+    let mut up = Vec::new();
+    let mut behind = Vec::new();
+    for standby in status.members.iter().filter(|member| member.is_standby) {
+        let name = standby.member.name.as_str();
+        up.push((vec![name], flag(standby.applied_seq.is_some() && standby.down_since.is_none())));
+        behind.extend(standby.behind_records.map(|records| (vec![name], value(records))));
+    }
+    text.gauge(metrics::STANDBY_UP, up);
+    text.gauge(metrics::STANDBY_BEHIND, behind);
 }
 
 async fn health(state: &ServerState, text: &mut Exposition) {

@@ -1,5 +1,5 @@
 //! The last steps of forming a cluster: the first node creates tickets for the others, and each node promotes itself
-//! to a voter once it has caught up.
+//! to a voter once it has caught up, unless it is a standby.
 //!
 //! With `serve --prepared`, each node's id and secret are fixed in advance in its prepared file, so the first node must
 //! register matching tickets. Only that node's file has a `bootstrap` part.
@@ -25,7 +25,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Retries until this node is a voter.
+/// Retries until this node is a voter, or knows that it is a standby.
 pub(super) async fn run(replica: Replica, data_dir: PathBuf, file: NodeFile, prepared: Option<PreparedNode>) {
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
@@ -50,13 +50,18 @@ async fn promote(
         initial_retention::apply(replica, data_dir, &bootstrap.admin, deadline).await?;
     }
 
-    // A linearizable read ensures that the list of members is up to date.
-    replica.view(Consistency::Linearizable, deadline).await?;
+    // A linearizable read ensures that the members and the marks of standbys are up to date.
+    let is_standby = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.standbys.contains(&file.node);
     for member in replica.status().members {
         // An interrupted join leaves a learner with this node's address and an older id.
         if member.role == MemberRole::Learner && member.id < file.node && member.member.peer == file.peer {
             replica.remove(member.id, deadline).await?;
         }
+    }
+
+    if is_standby {
+        tracing::info!("this node is a standby");
+        return Ok(());
     }
 
     replica.promote(file.node, deadline).await?;

@@ -347,7 +347,8 @@ impl Plan {
         let earlier = IssuedHosts::load(&operator_dir, authority)?.of(NodeRef { id: None, name: Some(name) });
         let hosts = with_loopback([self.own.hosts.clone(), earlier].concat());
 
-        let grant = Grant::request(client, TICKET_TTL).await?;
+        let standby = false;
+        let grant = Grant::request(client, TICKET_TTL, standby).await?;
         let node = grant.granted.node;
         let ticket = grant.into_ticket(authority, &hosts);
 

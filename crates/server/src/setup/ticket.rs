@@ -23,11 +23,12 @@ pub struct Grant {
 
 impl Grant {
     /// Requests a new node id. The cluster only learns the hash of the secret.
-    pub async fn request(client: &Client, ttl: Duration) -> Result<Grant, SetupError> {
+    pub async fn request(client: &Client, ttl: Duration, standby: bool) -> Result<Grant, SetupError> {
         let secret = random_hex(SECRET_BYTES)?;
         let ticket = types::NewTicket {
             secret_hash: hex::encode(sha256(&[secret.as_bytes()])),
             ttl_ms: Some(duration::millis(ttl)),
+            standby,
         };
         let granted = client.create_ticket(&ticket).await?;
         Ok(Grant { granted, secret })

@@ -86,6 +86,9 @@ pub struct FormerMember {
     pub peer: String,
     /// The URL that clients connected to.
     pub api: String,
+    /// True if the node was a standby; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
 }
 
 /// A node that has a valid certificate for the cluster but cannot be the member that it claims to be.
@@ -110,6 +113,9 @@ pub struct Member {
     pub name: String,
     /// The node's Raft role.
     pub role: MemberRole,
+    /// True if the node is a standby, which is a learner that does not promote itself; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
     /// The sequence number of the last record that the node is known to have applied.
     pub applied_seq: Option<u64>,
     /// The host and port that other nodes connect to.

@@ -59,6 +59,8 @@ events! {
     NodeJoined { node: u64, name: String, peer: String, api: String }
     /// A node was removed permanently.
     NodeRemoved { node: u64 }
+    /// A node was marked as a standby, or its mark was cleared.
+    StandbySet { node: u64, standby: bool }
     /// The backup schedule was changed.
     BackupsScheduled { every_ms: u64, keep: u32 }
     /// A node started a scheduled backup.

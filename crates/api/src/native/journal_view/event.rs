@@ -150,6 +150,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::NodeJoined { node, address } => {
             ApiEvent::NodeJoined { node, name: address.name.into(), peer: address.peer.into(), api: address.api.into() }
         }
+        Event::StandbySet { node, is_standby } => ApiEvent::StandbySet { node, standby: is_standby },
         Event::NodeRemoved { node } => ApiEvent::NodeRemoved { node },
         Event::GapClosed { slave, epoch, range } => {
             ApiEvent::GapClosed { slave: slave.into(), epoch: epoch.into(), first: range.first, last: range.last }

@@ -29,7 +29,7 @@ fn creates_credential(state: &State, command: &Command) -> bool {
         command,
         Command::User(
             UserCommand::CreateToken { .. } | UserCommand::ChangePassword { .. } | UserCommand::CreateUser { .. }
-        ) | Command::Ticket(TicketCommand::Create(_))
+        ) | Command::Ticket(TicketCommand::Create(_) | TicketCommand::CreateStandby(_))
     )
 }
 

@@ -1,10 +1,13 @@
 //! The cluster's nodes and join tickets. Node ids are assigned by the log and never reused.
+//!
+//! A *standby* is a learner that does not promote itself, so that a copy of the data can be kept at another site without
+//! slowing writes down. It is marked together with its ticket, so there is no moment at which it could join unmarked.
 
 use serde::{Deserialize, Serialize};
 
 use crate::codec::sha256::Hash;
 use crate::domain::event::Event;
-use crate::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_range, check_text};
+use crate::domain::name::{MAX_NAME_CHARS, Map, Name, Set, check_name, check_range, check_text};
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
@@ -54,6 +57,10 @@ pub struct Nodes {
     pub tickets: Map<u64, Ticket>,
     /// The next node's id.
     pub next: u64,
+    /// The ids of standbys (since rules version 19), including those that only have a ticket. A removed node keeps its
+    /// mark, so that its replacement can inherit it.
+    #[serde(skip)]
+    pub standbys: Set<u64>,
 }
 
 /// Commands about tickets. New variants go at the end.
@@ -66,6 +73,8 @@ pub enum TicketCommand {
         /// The node id that the ticket reserves.
         node: u64,
     },
+    /// Like `Create`, and marks the new id as a standby. Since rules version 19.
+    CreateStandby(CreateTicket),
 }
 
 /// The parameters of a new ticket.
@@ -87,6 +96,8 @@ pub enum NodeCommand {
     Remove { node: u64 },
     /// Records a member's new addresses. Since rules version 7.
     Update { node: u64, address: NodeAddress },
+    /// Clears the mark of a standby that has become a voter. Since rules version 19.
+    EndStandby { node: u64 },
 }
 
 /// A request to join the cluster with a ticket.
@@ -115,6 +126,24 @@ pub(in crate::domain) fn create_ticket(state: &State, create: &CreateTicket) -> 
     Ok(vec![Event::TicketCreated { ticket }])
 }
 
+pub(in crate::domain) fn create_standby_ticket(state: &State, create: &CreateTicket) -> Result<Vec<Event>, Refusal> {
+    let mut events = create_ticket(state, create)?;
+    events.push(Event::StandbySet { node: state.nodes.next, is_standby: true });
+    Ok(events)
+}
+
+pub(in crate::domain) fn end_standby(state: &State, node: u64) -> Vec<Event> {
+    if state.nodes.standbys.contains(&node) { vec![Event::StandbySet { node, is_standby: false }] } else { vec![] }
+}
+
+pub(in crate::domain) fn standby_set(state: &mut State, node: u64, is_standby: bool) {
+    if is_standby {
+        state.nodes.standbys.insert(node);
+    } else {
+        state.nodes.standbys.remove(&node);
+    }
+}
+
 pub(in crate::domain) fn ticket_created(state: &mut State, ticket: &Ticket) {
     state.nodes.next = ticket.node + 1;
     state.nodes.tickets.insert(ticket.node, ticket.clone());
@@ -130,6 +159,9 @@ pub(in crate::domain) fn revoke_ticket(state: &State, node: u64) -> Result<Vec<E
 pub(in crate::domain) fn tickets_ended(state: &mut State, nodes: &[u64]) {
     for node in nodes {
         state.nodes.tickets.remove(node);
+        if !state.nodes.by_id.contains_key(node) {
+            state.nodes.standbys.remove(node);
+        }
     }
 }
 

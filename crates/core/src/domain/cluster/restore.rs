@@ -74,6 +74,7 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
         node::removed(state, other);
     }
     node::joined(state, *node, address);
+    state.nodes.standbys.remove(node);
 
     renew_leases(state, *now);
     if *end_tokens {

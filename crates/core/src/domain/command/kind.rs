@@ -175,7 +175,7 @@ kinds! {
     StartLicense, "start_license", Audit,
         "A license is valid from its start date until it expires.";
     UpdateNode, "update_node", Audit,
-        "A member keeps its id and data when its addresses change.";
+        "A member keeps its id and data when its addresses change, or when it stops being a standby.";
     ExtendSeats, "extend_seats", Audit,
         "Leases are extended after an outage, so that sessions and queue entries survive it.";
     MoveSlaves, "move_slaves", Audit,

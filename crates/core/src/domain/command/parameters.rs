@@ -82,13 +82,13 @@ impl RefusedRequest {
             Command::Gate(command) => RefusedRequest::new(command.object(), &[]),
             Command::Source(command) => RefusedRequest::new(command.source(), &[]),
             Command::User(command) => user(command),
-            Command::Ticket(TicketCommand::Create(create)) => {
+            Command::Ticket(TicketCommand::Create(create) | TicketCommand::CreateStandby(create)) => {
                 RefusedRequest::new("", &[(Word::TTL_MS, Some(create.ttl_ms))])
             }
             Command::Ticket(TicketCommand::Revoke { node })
-            | Command::Node(NodeCommand::Remove { node } | NodeCommand::Update { node, .. }) => {
-                RefusedRequest::new("", &[(Word::NODE, Some(*node))])
-            }
+            | Command::Node(
+                NodeCommand::Remove { node } | NodeCommand::Update { node, .. } | NodeCommand::EndStandby { node },
+            ) => RefusedRequest::new("", &[(Word::NODE, Some(*node))]),
             Command::Node(NodeCommand::Join(join)) => {
                 RefusedRequest::new(&join.address.name, &[(Word::NODE, Some(join.node))])
             }

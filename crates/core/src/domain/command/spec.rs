@@ -14,7 +14,7 @@ use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
 use crate::domain::state::{
-    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17, RULES_18,
+    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19,
 };
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
@@ -48,6 +48,7 @@ const TAKE_SEATS: Needs = Needs::Right(Right::TakeSeats);
 const TRUST: Needs = Needs::Right(Right::ManageTrust);
 const USERS: Needs = Needs::Right(Right::ManageUsers);
 
+const STANDBY: &str = "a standby";
 const GATES: &str = "managing gates and agents";
 const AGENT_REPORTS: &str = "marking reports as an agent's";
 
@@ -169,6 +170,7 @@ fn ticket(command: &TicketCommand) -> Spec<'_> {
     let needs = Needs::FounderOr(Right::ManageCluster);
     match command {
         TicketCommand::Create(_) => undated(Kind::CreateTicket, needs),
+        TicketCommand::CreateStandby(_) => undated(Kind::CreateTicket, CLUSTER).since(RULES_19, STANDBY),
         TicketCommand::Revoke { .. } => undated(Kind::RevokeTicket, needs),
     }
 }
@@ -177,6 +179,7 @@ fn node(command: &NodeCommand) -> Spec<'_> {
     match command {
         NodeCommand::Join(_) => undated(Kind::JoinNode, Needs::System),
         NodeCommand::Remove { .. } => undated(Kind::RemoveNode, CLUSTER_OR_SYSTEM),
+        NodeCommand::EndStandby { .. } => undated(Kind::UpdateNode, Needs::System).since(RULES_19, STANDBY),
         NodeCommand::Update { .. } => {
             undated(Kind::UpdateNode, CLUSTER_OR_SYSTEM).since(RULES_7, "recording addresses")
         }

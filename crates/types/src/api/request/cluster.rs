@@ -72,13 +72,16 @@ pub struct NewTicket {
     /// Lifetime of the ticket in milliseconds; defaults to one hour.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
+    /// True if the new node is a standby, which does not promote itself to a voter.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
 }
 
 impl NewTicket {
     /// Creates the request body with its optional fields unset.
     #[must_use]
     pub fn new(secret_hash: impl Into<String>) -> NewTicket {
-        NewTicket { secret_hash: secret_hash.into(), ttl_ms: None }
+        NewTicket { secret_hash: secret_hash.into(), ttl_ms: None, standby: false }
     }
 }
 

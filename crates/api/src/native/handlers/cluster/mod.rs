@@ -242,8 +242,14 @@ fn former_members(status: &Status, state: &State) -> Vec<schema::FormerMember> {
     for (&id, node) in &state.nodes.by_id {
         let NodeAddress { name, peer, api } = &node.address;
         if status.members.iter().all(|member| member.id != id && *member.member.name != **name) {
-            let former =
-                schema::FormerMember { id, name: name.to_string(), peer: peer.to_string(), api: api.to_string() };
+            let standby = state.nodes.standbys.contains(&id);
+            let former = schema::FormerMember {
+                id,
+                name: name.to_string(),
+                peer: peer.to_string(),
+                api: api.to_string(),
+                standby,
+            };
             by_name.insert(name, former);
         }
     }
@@ -260,6 +266,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         id: member.id,
         name: member.member.name.clone(),
         role: member.role,
+        standby: member.is_standby,
         applied_seq: if member.id == status.node { Some(state.heads.seq) } else { member.applied_seq },
         peer: member.member.peer.clone(),
         api: member.member.api.clone(),
@@ -322,8 +329,9 @@ pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
     let hash = Hash::from_hex(&request.secret_hash)
         .map_err(|_not_hex| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
     let ttl_ms = request.ttl_ms.unwrap_or(DEFAULT_TICKET_TTL_MS);
-    let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
-    let reply = call.submit(command, &body).await?;
+    let create = CreateTicket { hash, ttl_ms };
+    let command = if request.standby { TicketCommand::CreateStandby(create) } else { TicketCommand::Create(create) };
+    let reply = call.submit(Command::Ticket(command), &body).await?;
 
     let Outcome::Done(events) = &reply.outcome else {
         return Err(Unavailable::ResultLost("unexpected result while creating a ticket".to_owned()).into());

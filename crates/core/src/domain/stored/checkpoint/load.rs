@@ -111,6 +111,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Policies(policies) => state.policies.extend(policies),
         Chunk::TimesSet(times) => state.times_set = times,
         Chunk::Backups(backups) => state.backups = Arc::new(*backups),
+        Chunk::Standbys(nodes) => state.nodes.standbys.extend(nodes),
         Chunk::Ancestors(ancestors) => Arc::make_mut(&mut state.ancestors).extend(ancestors),
         Chunk::RemovedToday(licenses) => Arc::make_mut(&mut state.licensing.removed_today).extend(licenses),
         Chunk::Acceptances(acceptances) => state.licensing.acceptances.extend(acceptances),

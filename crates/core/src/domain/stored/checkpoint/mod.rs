@@ -167,6 +167,8 @@ enum Chunk {
     SlavesWithBytes(Vec<(Arc<Slave>, EpochBytes)>),
     /// The shortages that acceptances have recorded (since rules version 17). It follows `Acceptances`.
     Shortages(Vec<(LicenseId, Short)>),
+    /// The ids of standbys (since rules version 19).
+    Standbys(Vec<u64>),
 }
 
 /// The `highest_bytes` of a slave's epochs, in their order.

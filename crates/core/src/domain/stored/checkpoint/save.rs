@@ -11,6 +11,7 @@ use crate::domain::account::state::Accounts;
 use crate::domain::account::tokens::Tokens;
 use crate::domain::account::user_group::{UserGroup, UserGroups};
 use crate::domain::cluster::backup::Backups;
+use crate::domain::cluster::node::Nodes;
 use crate::domain::engine::replies::{IdempotencyKeys, KeyReply, Replies};
 use crate::domain::job::state::Jobs;
 use crate::domain::license::state::Licensing;
@@ -47,8 +48,8 @@ pub(super) fn chunks(state: &State) -> Chunks<'_> {
         cluster_name: _,
         rules: _,
         settings: _,
-        nodes: _,
         // These have chunks, at least for some of their fields.
+        nodes,
         licensing,
         pools,
         slaves,
@@ -108,6 +109,7 @@ pub(super) fn chunks(state: &State) -> Chunks<'_> {
         sharing,
         level_reporters,
         expiries,
+        node_chunks(nodes),
         Box::new(once(Chunk::End)),
     ])
 }
@@ -123,6 +125,12 @@ fn frame(state: &State) -> State {
     frame.accounts.tokens = Tokens::default();
     frame.replies = Replies::default();
     frame
+}
+
+fn node_chunks(nodes: &Nodes) -> Chunks<'_> {
+    // The ignored fields are in the frame.
+    let Nodes { by_id: _, tickets: _, next: _, standbys } = nodes;
+    chunked(standbys.iter().copied(), Chunk::Standbys)
 }
 
 fn slave_chunk(slaves: Vec<Arc<Slave>>) -> Chunk {
