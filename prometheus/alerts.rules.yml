@@ -669,8 +669,30 @@ groups:
             The cluster has no leader, so writes and linearizable reads return 503. If nodes are down, see
             [InsufficientMembers](#insufficientmembers). If disks are hanging, see [DiskHangs](#diskhangs). Otherwise the nodes
             cannot reach each other. Restore connectivity between their peer ports (8090), and do not restart them.
+      # A node has no cluster id until it has loaded its state.
+      - alert: SeveralClusters
+        expr: count by (job, cluster, namespace, service) (group by (job, cluster, namespace, service, cluster_id) (quartermaster_node_info{cluster_id!=""})) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The nodes belong to {{ $value }} different clusters
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#severalclusters'
+          runbook_text: |
+            Nodes with the same labels report different cluster ids. This happens if old nodes still run after a rescue or a
+            restore. **Both clusters may grant the same seats, and each bills only a part of the usage.**
+
+            1. Ask each node for its cluster. The newer one has a line `Restored`, which names the cluster that it came from.
+
+                   quartermaster status --addr URL
+
+            2. Decide which cluster to keep, and stop all nodes of the other. Keep their data until you have checked
+               [what was lost](cluster.md#after-a-restore). See [Survive the loss of a site](../operate/site-loss.md).
+
+            If the clusters are meant to be separate, give each [its own labels](../operate/monitoring.md#several-clusters).
       - alert: TwoLeaders
-        expr: count by (job, cluster, namespace, service) (quartermaster_raft_is_leader == 1) > 1
+        expr: >-
+          count by (job, cluster, namespace, service) (quartermaster_raft_is_leader == 1) > 1
+          unless count by (job, cluster, namespace, service) (group by (job, cluster, namespace, service, cluster_id) (quartermaster_node_info{cluster_id!=""})) > 1
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -924,6 +924,34 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
             exp_annotations: { summary: The leader changed 15 times in the last 15 minutes, runbook_url: docs/reference/alerts.md#leaderchangesoften }
+  # In `bad`, the old site serves beside a rescued standby. `cut` is one cluster with a leader that is cut off. `good` was
+  # restored on the same machine, and has a new node that has not loaded a state yet.
+  - name: several cluster ids
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="bad",instance="n1",cluster_id="old"}', values: '1x20' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="bad",instance="n2",cluster_id="old"}', values: '1x20' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="bad",instance="s1",cluster_id="new"}', values: '1x20' }
+      - { series: 'quartermaster_raft_is_leader{job="quartermaster",cluster="bad",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_raft_is_leader{job="quartermaster",cluster="bad",instance="s1"}', values: '1x20' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="cut",instance="n1",cluster_id="one"}', values: '1x20' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="cut",instance="n2",cluster_id="one"}', values: '1x20' }
+      - { series: 'quartermaster_raft_is_leader{job="quartermaster",cluster="cut",instance="n1"}', values: '1x20' }
+      - { series: 'quartermaster_raft_is_leader{job="quartermaster",cluster="cut",instance="n2"}', values: '1x20' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="good",instance="n1",cluster_id="old"}', values: '1x6 stale' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="good",instance="n1",cluster_id="new"}', values: '_x7 1x13' }
+      - { series: 'quartermaster_node_info{job="quartermaster",cluster="good",instance="n2"}', values: '1x20' }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: SeveralClusters
+        exp_alerts:
+          - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
+            exp_annotations: { summary: The nodes belong to 2 different clusters, runbook_url: docs/reference/alerts.md#severalclusters }
+      - eval_time: 10m
+        alertname: TwoLeaders
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: cut }
+            exp_annotations: { summary: 2 nodes claim to be the leader, runbook_url: docs/reference/alerts.md#twoleaders }
   # Only the leader has these series, and only for members. In `good`, n1 led until a change; then n2 leads, whose peer 3 has
   # caught up, and peer 4 is removed.
   - name: only the leader knows who lags
