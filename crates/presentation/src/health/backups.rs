@@ -116,6 +116,24 @@ mod tests {
     }
 
     #[test]
+    fn a_failed_scheduled_backup_warns_only_while_there_is_a_schedule() {
+        let failed = Some(Backup { scheduled: true, error: Some("disk full".into()), ..Backup::default() });
+        let saved = |number| Some(Backup { ended: day(number), ..Backup::default() });
+
+        for (every_ms, last, last_good, expected) in [
+            (Some(DAY_MS), saved(9), saved(9), Some("backup_failed")),
+            (None, saved(9), saved(9), Some("backup_failed")),
+            (Some(0), saved(9), saved(9), None),
+            (Some(0), failed.clone(), saved(9), None),
+            (Some(0), saved(2), saved(2), Some("backup_old")),
+        ] {
+            let backups = Some(Backups { every_ms, last, last_scheduled: failed.clone(), last_good, running: None });
+            let item = backup(&Cluster { backups, time: day(10), ..Cluster::default() });
+            assert_eq!(item.map(|item| item.kind).as_deref(), expected, "{every_ms:?}");
+        }
+    }
+
+    #[test]
     fn a_failed_backup_names_its_node_only_in_the_text() {
         for (node, scheduled, name, advice) in
             [(2, true, "n2", "backup_folder"), (7, true, "7", "backup_folder"), (2, false, "n2", "backup again")]

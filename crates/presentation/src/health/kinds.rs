@@ -308,7 +308,7 @@ kinds! {
             .alerts(&["BackupTooOld"]);
         BACKUP_OLD = Kind::new("backup_old", WARNING, "The last verified backup is too old")
             .alerts(&["BackupTooOld"]);
-        BACKUP_FAILED = Kind::new("backup_failed", WARNING, "The last backup has failed");
+        BACKUP_FAILED = Kind::new("backup_failed", WARNING, "The last backup has failed. A scheduled one only counts while there is a schedule");
         NO_BACKUP_FOLDER = Kind::new("no_backup_folder", WARNING,
             "Backups are scheduled, but no node has a `backup_folder`");
     }

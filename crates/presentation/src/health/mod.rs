@@ -137,7 +137,10 @@ fn node_name(cluster: &Cluster, id: u64) -> String {
 /// Returns the last backup if it failed, with a text such as `failed on node n2: disk full`.
 pub fn failed_backup(cluster: &Cluster) -> Option<(&Backup, String)> {
     let backups = cluster.backups.as_ref()?;
-    backups.last_scheduled.iter().chain(&backups.last).find_map(|backup| {
+
+    // Only the next scheduled backup clears such a failure, so it would stay forever without a schedule.
+    let is_relevant = |backup: &&Backup| !backup.scheduled || backups.every_ms != Some(0);
+    backups.last_scheduled.iter().chain(&backups.last).filter(is_relevant).find_map(|backup| {
         let error = backup.error.as_ref()?;
         Some((backup, format!("failed on node {}: {error}", node_name(cluster, backup.node))))
     })

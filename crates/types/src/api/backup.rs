@@ -9,6 +9,9 @@ use super::Timestamp;
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Backups {
+    /// The interval between scheduled backups in milliseconds, or 0 if none are scheduled.
+    #[cfg_attr(feature = "server", schema(value_type = u64, required = true))]
+    pub every_ms: Option<u64>,
     /// The node that is currently running a scheduled backup; null if none is.
     pub running: Option<u64>,
     /// The most recent backup, whether or not it succeeded; null if there is none.

@@ -221,6 +221,7 @@ pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
             .map(|(_, ticket)| schema::OpenTicket { node: ticket.node, expires: ticket.expires.into() })
             .collect(),
         backups: Some(schema::Backups {
+            every_ms: Some(state.backups.every_ms),
             running: state.backups.running(state.now),
             last: state.backups.last.as_ref().map(backup),
             last_scheduled: state.backups.last_scheduled.as_ref().map(backup),
