@@ -381,6 +381,7 @@ async fn check_access(
     if let Needs::Right(right) = route.needs
         && let Err(forbidden) = caller.must(right)
         && !is_admitted_as_owner()
+        && !route.other_right.is_some_and(|other| caller.may(other))
     {
         return Err(Denial { error: forbidden, user: Some(caller.actor.user) });
     }

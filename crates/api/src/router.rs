@@ -8,6 +8,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use hyper::StatusCode;
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::state::State;
 use smallvec::SmallVec;
 use utoipa::ToSchema;
@@ -71,6 +72,8 @@ pub struct Route {
     /// True if the owners of pools may call the route without its right. The handler must then limit its response to
     /// their pools.
     pub is_for_owners: bool,
+    /// Another right that admits a caller to the route.
+    pub other_right: Option<Right>,
     /// True if the route accepts a lapsed token, to let a job keep its seats.
     pub is_for_lapsed: bool,
     /// True if a write gets this node's own state, which may be outdated, instead of waiting for the latest one. Neither
@@ -213,6 +216,7 @@ impl Route {
             is_versioned: false,
             is_read_only: false,
             is_for_owners: false,
+            other_right: None,
             is_for_lapsed: false,
             takes_stale_view: false,
             query: &[],
@@ -248,6 +252,10 @@ impl Route {
 
     pub(super) const fn read_only(self) -> Route {
         Route { is_read_only: true, ..self }
+    }
+
+    pub(super) const fn or_right(self, right: Right) -> Route {
+        Route { other_right: Some(right), ..self }
     }
 
     pub(super) const fn for_owners(self) -> Route {

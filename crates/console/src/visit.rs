@@ -151,7 +151,7 @@ impl Visit {
     }
 
     pub(super) fn may(&self, right: Right) -> bool {
-        self.identity.rights.iter().any(|name| name == right.name())
+        right.is_granted(|right| self.identity.rights.iter().any(|name| name == right.name()))
     }
 
     /// Returns the error for a missing permission. A submitted form is recorded here, because the API never sees it.

@@ -7,6 +7,7 @@ mod attention;
 mod attention_histories;
 mod attention_levels;
 mod attention_metrics;
+mod backup_right;
 mod bill_changes;
 mod changes;
 mod closing;

@@ -9,6 +9,7 @@ use hyper::HeaderMap;
 use quartermaster_api::router::Route;
 use quartermaster_api::{DialectId, Needs};
 use quartermaster_core::domain::cluster::builtin_roles;
+use quartermaster_core::domain::state::NEWEST_RULES;
 
 use super::fixture::{Cluster, PASSWORD, basic};
 
@@ -75,7 +76,7 @@ const NO_RIGHT: [&str; 6] = [
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_can_call_exactly_the_routes_of_its_rights() {
     let cluster = Cluster::new();
-    for (role, rights) in builtin_roles() {
+    for (role, rights) in builtin_roles(NEWEST_RULES) {
         let body = format!("{{\"name\": \"u-{role}\", \"password\": \"{PASSWORD}\", \"roles\": [\"{role}\"]}}");
         let (status, text) = cluster.ask_as("admin", "POST", "/api/v1/users", &body).await;
         assert_eq!(status, 201, "{text}");

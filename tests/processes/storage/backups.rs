@@ -202,7 +202,7 @@ fn a_backup_requires_the_permissions_for_all_its_content() {
             rights.into_iter().enumerate().filter(|(at, _)| *at != missing).map(|(_, r)| r).collect();
         cluster.write("PUT", &format!("/api/v1/roles/{role}"), &json!({"rights": given}));
         cluster.write("POST", "/api/v1/users", &json!({"name": user, "password": PASSWORD, "roles": [role]}));
-        cluster.run(&format!("backup save refused --user {user}")).exits(4).prints(rights[missing]);
+        cluster.run(&format!("backup save refused --user {user}")).exits(4).prints("save_backups");
     }
     assert!(!cluster.path("refused").exists());
 }

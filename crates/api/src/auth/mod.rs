@@ -103,13 +103,13 @@ impl Caller {
     /// # Errors
     /// Fails if the caller lacks the right.
     pub fn must(&self, needs: Right) -> Result<(), AuthError> {
-        if self.rights.contains(&needs) { Ok(()) } else { Err(AuthError::Forbidden { needs }) }
+        if self.may(needs) { Ok(()) } else { Err(AuthError::Forbidden { needs }) }
     }
 
     /// Returns true if the caller has this right.
     #[must_use]
     pub fn may(&self, right: Right) -> bool {
-        self.rights.contains(&right)
+        right.is_granted(|right| self.rights.contains(&right))
     }
 }
 

@@ -39,6 +39,7 @@ const MANAGE_USERS: Needs = Needs::Right(Right::ManageUsers);
 const READ_JOURNAL: Needs = Needs::Right(Right::ReadJournal);
 const READ_LICENSE_TEXT: Needs = Needs::Right(Right::ReadLicenseText);
 const REPORT_USAGE: Needs = Needs::Right(Right::ReportUsage);
+const SAVE_BACKUPS: Needs = Needs::Right(Right::SaveBackups);
 const TAKE_SEATS: Needs = Needs::Right(Right::TakeSeats);
 const VIEW: Needs = Needs::Right(Right::View);
 
@@ -581,12 +582,13 @@ pub static ROUTES: &[Route] = &[
         .response(Shape::Archive)
         .query(&[PERIOD, FROM, TO, PERSON, ANONYMOUS, SHORT_EXCERPT])
         .long(),
-    async_route("GET", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::get(call)))
-        .operation("getBackup", "Stream a backup; also requires the manage_users and read_license_text permissions")
+    async_route("GET", "/api/v1/backup", SAVE_BACKUPS, |call| Box::pin(backup::get(call)))
+        .operation("getBackup", "Stream a backup")
         .response(Shape::Archive)
         .long(),
-    async_route("POST", "/api/v1/backup", MANAGE_CLUSTER, |call| Box::pin(backup::saved(call)))
-        .operation("savedBackup", "Record that a backup was saved and verified")
+    async_route("POST", "/api/v1/backup", SAVE_BACKUPS, |call| Box::pin(backup::saved(call)))
+        .operation("savedBackup", "Record that a backup was saved and verified; manage_cluster also allows this")
+        .or_right(Right::ManageCluster)
         .request(one::<schema::SavedBackup>()),
     sync_route("GET", "/api/v1/cluster", VIEW, cluster::get)
         .operation("getCluster", "Show the cluster, its members and this node's replication status")

@@ -59,6 +59,7 @@ pub(crate) fn right(name: &str) -> &'static str {
         Right::ManageUsers => "manage users, groups and roles",
         Right::ManageTrust => "manage trusted issuer keys",
         Right::ManageCluster => "manage nodes and settings",
+        Right::SaveBackups => "save backups",
     })
 }
 

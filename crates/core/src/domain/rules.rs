@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{
     RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15, RULES_16, RULES_17,
-    RULES_18,
+    RULES_18, RULES_19,
 };
 
 /// A version of the rules, such as [`State::rules`](super::state::State::rules). It is stored and sent as its number.
@@ -331,4 +331,8 @@ predicates! {
         keeps_lifetime_of_repeated_tokens,
     }
     // The versions above have been released, so new predicates belong below, under `RULES_19`.
+    RULES_19 {
+        /// A role can have the right to save backups, and the role `admin` has it.
+        has_backup_right,
+    }
 }

@@ -141,7 +141,7 @@ fn events() -> Vec<Event> {
         Event::SlaveForgotten { slave: "S1".into() },
         Event::UserPut { name: "ann".into(), user },
         Event::UserDeleted { name: "ann".into() },
-        Event::RolePut { name: "r".into(), rights: Right::ALL.into_iter().collect(), builtin: true },
+        Event::RolePut { name: "r".into(), rights: Right::known(FIRST_RULES).collect(), builtin: true },
         Event::RoleDeleted { name: "r".into() },
         Event::TokenPut { token: Token { kind: TokenKind::Restricted, ..token.clone() } },
         Event::TokenPut { token },

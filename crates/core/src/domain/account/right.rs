@@ -19,6 +19,8 @@ pub enum Needs<'a> {
     System,
     /// Such a node, or a user with this right.
     SystemOr(Right),
+    /// Such a node, or a user with either right. A refusal names the first.
+    SystemOrEither(Right, Right),
     /// The node that creates a cluster from the files of `cluster prepare`, or a user with this right.
     FounderOr(Right),
     /// The owner of the command's object, or a user with this right.
@@ -88,16 +90,25 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
 
     let is_denied_to_seat_token =
         |right| !seat_token::has_right(state, right) && seat_token::seat_of(state, actor.credential).is_some();
+    let is_allowed = |right| !is_system && !is_denied_to_seat_token(right) && has_right(state, &actor.user, right);
     match intent.command.spec().needs {
         Needs::System if is_system => Ok(()),
         Needs::IdToken if actor.credential == Credential::IdToken => Ok(()),
         Needs::System | Needs::IdToken => Err(Refusal::NotAllowed { needs: Right::ManageCluster }),
         Needs::SystemOr(_) if is_system => Ok(()),
+        Needs::SystemOrEither(_, other) if is_system || is_allowed(other) => Ok(()),
         Needs::FounderOr(_) if is_system && state.rules.founder_creates_tickets() => Ok(()),
         Needs::OwnerOr(owner, _) if !is_system && owner.find(state) == Some(&actor.user) => Ok(()),
-        Needs::Right(right) | Needs::SystemOr(right) | Needs::FounderOr(right) | Needs::OwnerOr(_, right) => {
-            let is_allowed = !is_system && !is_denied_to_seat_token(right) && has_right(state, &actor.user, right);
-            if is_allowed { Ok(()) } else { Err(Refusal::NotAllowed { needs: right }) }
+        Needs::Right(right)
+        | Needs::SystemOr(right)
+        | Needs::SystemOrEither(right, _)
+        | Needs::FounderOr(right)
+        | Needs::OwnerOr(_, right) => {
+            if is_allowed(right) {
+                Ok(())
+            } else {
+                Err(Refusal::NotAllowed { needs: right })
+            }
         }
     }
 }
@@ -128,7 +139,8 @@ pub fn rights_of(state: &State, name: &str, user: &User) -> Set<Right> {
 /// Returns true if a user has a right now.
 #[must_use]
 pub fn has_right(state: &State, name: &str, right: Right) -> bool {
-    live_user(state, name).is_some_and(|user| roles_of(state, name, user).any(|role| role.rights.contains(&right)))
+    let Some(user) = live_user(state, name) else { return false };
+    right.is_granted(|right| roles_of(state, name, user).any(|role| role.rights.contains(&right)))
 }
 
 /// Refuses rights that the actor does not have: nobody can grant more rights than they have.

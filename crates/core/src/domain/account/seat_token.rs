@@ -15,7 +15,10 @@ pub fn has_right(state: &State, right: Right) -> bool {
     if state.rules.limits_seat_tokens_to_seats() {
         return right == Right::TakeSeats;
     }
-    !matches!(right, Right::ManageUsers | Right::ManageTrust | Right::ManageCluster | Right::ManageSeats)
+    !matches!(
+        right,
+        Right::ManageUsers | Right::ManageTrust | Right::ManageCluster | Right::ManageSeats | Right::SaveBackups
+    )
 }
 
 /// Returns the seat to which a credential is limited. Always `None` before rules version 7.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::oidc::OidcCommand;
 use crate::codec::sha256::Hash;
 use crate::domain::name::{Name, Set, SlaveId};
+use crate::domain::rules::Rules;
 use crate::domain::stored::account::StoredUserCommand;
 use crate::domain::time::Moment;
 
@@ -58,7 +59,7 @@ pub enum Right {
     ManageUsers,
     /// Decide which issuer keys are trusted, and set the figure of a slave's day.
     ManageTrust,
-    /// Manage nodes, join tickets, settings and upgrades. Backups also require `manage_users` and `read_license_text`.
+    /// Manage nodes, join tickets, settings and upgrades.
     ManageCluster,
     /// Read the journal.
     ReadJournal,
@@ -68,11 +69,14 @@ pub enum Right {
     TakeSeats,
     /// Reserve seats, end other users' sessions, set the rules and limits of seat types, and bind them.
     ManageSeats,
+    /// Save backups, which contain all data, including password hashes and license texts. `manage_cluster`,
+    /// `manage_users` and `read_license_text` together also allow this.
+    SaveBackups,
 }
 
 impl Right {
     /// All rights.
-    pub const ALL: [Right; 12] = [
+    pub const ALL: [Right; 13] = [
         Right::View,
         Right::ReportUsage,
         Right::EditPools,
@@ -85,7 +89,22 @@ impl Right {
         Right::ReadMetrics,
         Right::TakeSeats,
         Right::ManageSeats,
+        Right::SaveBackups,
     ];
+
+    /// Returns the rights that a role can have under these rules.
+    pub fn known(rules: Rules) -> impl Iterator<Item = Right> {
+        Right::ALL.into_iter().filter(move |right| *right != Right::SaveBackups || rules.has_backup_right())
+    }
+
+    /// Returns true if an account has this right, given a test for the rights that its roles list.
+    ///
+    /// The rights that backups required before rules version 19 imply [`Right::SaveBackups`]. A role that listed every right
+    /// then is therefore still that of a full administrator.
+    pub fn is_granted(self, is_listed: impl Fn(Right) -> bool) -> bool {
+        const FOR_BACKUPS: [Right; 3] = [Right::ManageCluster, Right::ManageUsers, Right::ReadLicenseText];
+        is_listed(self) || (self == Right::SaveBackups && FOR_BACKUPS.into_iter().all(is_listed))
+    }
 
     /// Returns the right's name as it appears in the API and the CLI.
     #[must_use]
@@ -103,6 +122,7 @@ impl Right {
             Right::ReadMetrics => "read_metrics",
             Right::TakeSeats => "take_seats",
             Right::ManageSeats => "manage_seats",
+            Right::SaveBackups => "save_backups",
         }
     }
 }

@@ -4,6 +4,8 @@
 //! upgrade. Each predicate, such as `covers_last_day`, is true from a certain version on, and is explained in
 //! `domain::rules`.
 
+use super::ADMIN_ROLE;
+use crate::domain::account::user::Right;
 use crate::domain::accounting::seats::Unit;
 use crate::domain::event::Event;
 use crate::domain::refusal::Refusal;
@@ -58,5 +60,11 @@ pub(super) fn migrate(state: &mut State, before: Rules) {
     }
     if rules.has_late_usage() && !before.has_late_usage() {
         accounting::forgotten::start(state);
+    }
+    if rules.has_backup_right()
+        && !before.has_backup_right()
+        && let Some(admin) = state.accounts.roles.get_mut(ADMIN_ROLE)
+    {
+        admin.rights.insert(Right::SaveBackups);
     }
 }

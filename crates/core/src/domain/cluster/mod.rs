@@ -44,11 +44,11 @@ pub struct InitCluster {
 /// The built-in role that has all rights.
 pub const ADMIN_ROLE: &str = "admin";
 
-/// Names and rights of the built-in roles.
+/// Names and rights of the built-in roles under these rules.
 #[must_use]
-pub fn builtin_roles() -> [(&'static str, Vec<Right>); 6] {
+pub fn builtin_roles(rules: Rules) -> [(&'static str, Vec<Right>); 6] {
     [
-        (ADMIN_ROLE, Right::ALL.to_vec()),
+        (ADMIN_ROLE, Right::known(rules).collect()),
         (
             "operator",
             vec![
@@ -87,7 +87,7 @@ pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<V
         rules: FIRST_RULES,
     }];
     events.push(Event::NodeJoined { node: 1, address: init.node.clone() });
-    for (name, rights) in builtin_roles() {
+    for (name, rights) in builtin_roles(FIRST_RULES) {
         events.push(Event::RolePut { name: name.into(), rights: rights.into_iter().collect(), builtin: true });
     }
 

@@ -5,6 +5,7 @@ use super::{Command, CommandKind as Kind};
 use crate::domain::account::oidc::OidcCommand;
 use crate::domain::account::right::{Needs, Owner};
 use crate::domain::account::user::{Right, TokenKind, UserCommand};
+use crate::domain::cluster::backup::BackupCommand;
 use crate::domain::cluster::node::{NodeCommand, TicketCommand};
 use crate::domain::gate::GateCommand;
 use crate::domain::job::JobCommand;
@@ -91,7 +92,7 @@ impl Command {
             // This command ends an upgrade, so it is sent under the old rules, once all members support the new ones.
             Command::UpgradeRules { .. } => undated(Kind::AdoptRules, CLUSTER_OR_SYSTEM),
             Command::SetTime(_) => undated(Kind::SetTime, CLUSTER).since(RULES_6, "setting cluster time"),
-            Command::Backup(_) => undated(Kind::Backup, CLUSTER_OR_SYSTEM).since(RULES_6, "recording a backup"),
+            Command::Backup(command) => backup(command).since(RULES_6, "recording a backup"),
             Command::Mark => undated(Kind::Mark, CLUSTER_OR_SYSTEM),
 
             Command::TrustKey(_) => dated(Kind::TrustKey, TRUST),
@@ -165,6 +166,13 @@ fn installation(kind: Kind, license: &License) -> Spec<'static> {
     dated(kind, LICENSES).since_if(license.needs_rules_7(), RULES_7, name)
 }
 
+fn backup(command: &BackupCommand) -> Spec<'_> {
+    match command {
+        BackupCommand::Begin { .. } => undated(Kind::Backup, CLUSTER_OR_SYSTEM),
+        BackupCommand::End(_) => undated(Kind::Backup, Needs::SystemOrEither(Right::ManageCluster, Right::SaveBackups)),
+    }
+}
+
 fn ticket(command: &TicketCommand) -> Spec<'_> {
     // The node that founds a cluster from a prepared file creates the tickets of the other nodes itself.
     let needs = Needs::FounderOr(Right::ManageCluster);
@@ -204,7 +212,10 @@ impl UserCommand {
                 )
             }
             UserCommand::DeleteUser { .. } => undated(Kind::DeleteUser, USERS),
-            UserCommand::PutRole { .. } => undated(Kind::PutRole, USERS),
+            UserCommand::PutRole { rights, .. } => {
+                let saves_backups = rights.contains(&Right::SaveBackups);
+                undated(Kind::PutRole, USERS).since_if(saves_backups, RULES_19, "the permission `save_backups`")
+            }
             UserCommand::DeleteRole { .. } => undated(Kind::DeleteRole, USERS),
             UserCommand::PutUserGroup { .. } => undated(Kind::PutUserGroup, USERS),
             UserCommand::EditUserGroup { .. } => undated(Kind::EditUserGroup, USERS),

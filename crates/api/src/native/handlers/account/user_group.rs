@@ -45,8 +45,8 @@ pub(in crate::native) async fn delete(call: &mut Call) -> Result {
     Ok(seat_rules::warn(done(), &reply, &Principal::Group(name)))
 }
 
-pub(in crate::native) fn list_rights(_call: &Call) -> Result {
-    Ok(list::whole(Right::ALL.into_iter().map(known_right).collect()))
+pub(in crate::native) fn list_rights(call: &Call) -> Result {
+    Ok(list::whole(Right::known(call.view().state.rules).map(known_right).collect()))
 }
 
 pub(in crate::native) fn group(state: &State, name: &str, group: &UserGroup, with_members: bool) -> schema::UserGroup {

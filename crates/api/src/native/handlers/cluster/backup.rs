@@ -4,15 +4,11 @@ use std::io::{self, Write};
 
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
-use quartermaster_core::domain::account::right::has_right;
-use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::refusal::Refusal;
 use tokio::sync::mpsc;
 
 use crate::backup::{Head, write};
-use crate::error::ApiError;
 use crate::native::handlers::journal::audit::{failed, signer};
 use crate::native::handlers::{Call, Result, done};
 use crate::native::schema;
@@ -23,8 +19,6 @@ use crate::response::Response;
 const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum number of chunks that are buffered for a slow client.
 const MAX_BUFFERED_CHUNKS: usize = 4;
-/// The rights required in addition to the route's, because a backup contains password hashes and license texts.
-const RIGHTS: [Right; 2] = [Right::ManageUsers, Right::ReadLicenseText];
 /// The header with the approximate size of the backup, for the client's progress bar.
 const BYTES: &str = "quartermaster-backup-bytes";
 
@@ -60,11 +54,6 @@ impl Write for ChunkWriter {
 pub(in crate::native) async fn get(call: &mut Call) -> Result {
     call.no_body().await?;
     let state = &call.view().state;
-    let user = &call.caller().actor.user;
-    if let Some(needs) = RIGHTS.into_iter().find(|right| !has_right(state, user, *right)) {
-        return Err(ApiError::Refused(Refusal::NotAllowed { needs }));
-    }
-
     let head = Head::new(state, call.cx.replica.status().node);
     let signer = signer(&call.cx, head.made)?;
 
