@@ -140,7 +140,7 @@ impl Failure {
         Failure::new(Exit::NotFound, message)
     }
 
-    pub(super) fn interrupted() -> Failure {
+    pub fn interrupted() -> Failure {
         Failure::new(Exit::Interrupted, "interrupted")
     }
 

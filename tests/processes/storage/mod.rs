@@ -7,4 +7,5 @@ mod damage;
 mod disk;
 mod full_disk;
 mod newer_backups;
+mod printed_backups;
 mod recovery;

@@ -96,12 +96,9 @@ fn scheduled_backups_continue_after_the_binary_is_replaced() {
 #[test]
 fn a_dash_is_refused_as_a_file_to_write() {
     let cluster = Cluster::start(1);
-    for command in [
-        "backup save -",
-        "report make --out -",
-        "token create --out -",
-        "cluster reset-admin --operator-dir operator --out -",
-    ] {
+    for command in
+        ["report make --out -", "token create --out -", "cluster reset-admin --operator-dir operator --out -"]
+    {
         cluster.run(command).exits(2).prints("cannot write this file to standard output");
         assert!(!cluster.path("-").exists(), "{command}");
     }

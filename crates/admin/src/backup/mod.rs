@@ -4,6 +4,8 @@
 //! Unpacking checks the checksums, and the signature if `authority`, the CA's certificate, is given. Loading then
 //! checks the state and the journal, which this build cannot do for a backup from a newer version.
 
+mod save;
+
 use std::cell::Cell;
 use std::fs;
 use std::io::{self, BufReader, Read};
@@ -12,21 +14,20 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use quartermaster_api::backup::{self, BackupError, Contents, Head};
-use quartermaster_client::Request;
-use quartermaster_client::types::SavedBackup;
 use quartermaster_core::domain::state::State;
 use quartermaster_system::open_files::lock;
 use quartermaster_system::room::{Keep, is_check_due};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
-use super::download::Part;
+use self::save::Save;
 use super::print::{self, Field, Kind};
-use super::report::TIMEOUT;
 use super::{Context, Failure, ServerCommand, blocking, files};
 
 const EXAMPLES: &str = "\
 Examples:
   quartermaster backup save eu-1.backup
+  quartermaster backup save - | age --recipients-file recipients.txt > eu-1.backup.age
   quartermaster backup inspect eu-1.backup
   quartermaster backup verify eu-1.backup --ca operator/ca.pem
   quartermaster settings set --backup-every 6h --backup-keep 14";
@@ -52,15 +53,6 @@ enum BackupCommand {
         /// Backup file
         file: PathBuf,
     },
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Save {
-    /// Output file; it contains password hashes and licenses, and is readable only by you
-    file: PathBuf,
-    /// Back up the node's local state, even if the node is behind or the cluster has no quorum
-    #[arg(long)]
-    stale: bool,
 }
 
 const HEAD: [Field; 12] = [
@@ -110,47 +102,6 @@ impl ServerCommand for Backup {
     }
 }
 
-impl Save {
-    async fn run(self, context: &Context) -> Result<(), Failure> {
-        let file = &self.file;
-        let mut partial_file = Part::create(file, 0o600)?;
-        let client = context.client.connect()?;
-        let authority = context.client.ca_text()?;
-        // With `--stale`, the operator wants the state of this very node, so the client must not fail over to others
-        // that it has discovered.
-        let client = if self.stale { client.without_discovery() } else { client };
-
-        let request = Request::backup().maybe("consistency", self.stale.then_some("stale"));
-        let download = client.download(request.waiting(TIMEOUT)).await?;
-        let expected = download.number("quartermaster-backup-bytes");
-        partial_file.check_room_for_backup(expected.unwrap_or(0))?;
-        let bytes = partial_file.fill(expected, download).await?;
-
-        let VerifiedBackup { head, loaded } = verify(&partial_file.path, file, authority).await?;
-        partial_file.keep()?;
-        if let Err(error) = &loaded {
-            print::say(&print::plain(&format!(
-                "warning: the checksums are correct, but the state and the journal were not verified: {error}; \
-                 upgrade quartermaster on this host, and run `quartermaster backup verify` on the file"
-            )));
-        }
-
-        let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
-        if let Err(error) = client.record_backup(&saved).await {
-            context
-                .out
-                .say(&format!("warning: the backup was saved, but could not be recorded in the cluster: {error}"));
-        }
-
-        let output = json!({ "file": file, "bytes": bytes, "verified": loaded.is_ok(), "backup": head_json(&head) });
-        context.out.either(&output, || {
-            let size = print::cell(output.pointer("/bytes"), Kind::Bytes);
-            let result = if loaded.is_ok() { "saved and verified" } else { "saved" };
-            format!("{result}: record {} of {}, {size}\n", head.seq, head.cluster)
-        })
-    }
-}
-
 fn head_json(head: &Head) -> Value {
     let mut value = json!(head);
     value["made_by"] = json!(format!("node {}, version {}", head.node, head.version));
@@ -175,7 +126,7 @@ pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
     }
 }
 
-/// A temporary directory for verifying a backup. One left by a killed process is removed by the next verification.
+/// A temporary directory for a backup's files. One left by a killed process is removed by the next command that needs it.
 struct WorkDir {
     path: PathBuf,
     /// Prevents concurrent verifications from using the directory.
@@ -186,8 +137,32 @@ impl WorkDir {
     fn create(parent: &Path, file: &Path) -> io::Result<WorkDir> {
         let path = parent.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
         if path.is_dir() {
-            lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
+            WorkDir::remove_unused(&path)?;
         }
+        WorkDir::at(path)
+    }
+
+    /// Creates a directory in the system's temporary directory. Its name is random, because it belongs to no file.
+    fn temporary() -> io::Result<WorkDir> {
+        const PREFIX: &str = "quartermaster-backup-";
+        let parent = std::env::temp_dir();
+
+        // This fails for the directories of running commands and of other users, which must stay.
+        for entry in fs::read_dir(&parent).into_iter().flatten().flatten() {
+            let is_ours =
+                entry.file_name().to_string_lossy().strip_prefix(PREFIX).is_some_and(|id| Uuid::try_parse(id).is_ok());
+            if is_ours && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                drop(WorkDir::remove_unused(&entry.path()));
+            }
+        }
+        WorkDir::at(parent.join(format!("{PREFIX}{}", Uuid::new_v4())))
+    }
+
+    fn remove_unused(path: &Path) -> io::Result<()> {
+        lock(fs::File::open(path)?).and_then(|_locked| fs::remove_dir_all(path))
+    }
+
+    fn at(path: PathBuf) -> io::Result<WorkDir> {
         fs::DirBuilder::new().mode(0o700).create(&path)?;
         Ok(WorkDir { _lock: lock(fs::File::open(&path)?)?, path })
     }
