@@ -59,6 +59,7 @@ pages! {
     nodes: "docs/operate/nodes.md",
     rollback: "docs/operate/rollback.md",
     security: "docs/operate/security.md",
+    site_loss: "docs/operate/site-loss.md",
     sizing: "docs/operate/sizing.md",
     troubleshooting: "docs/operate/troubleshooting.md",
     upgrade: "docs/operate/upgrade.md",
