@@ -52,7 +52,7 @@ fn a_standby_stays_one_through_a_renewal_and_a_replacement_until_it_is_promoted(
     lose_disk(&mut cluster.nodes[1]);
     wait_for_status(&cluster, &format!("standby {STANDBY} is down since"));
     assert!(cluster.nodes[0].scrape().contains(&format!("quartermaster_standby_up{{name=\"{STANDBY}\"}} 0")));
-    cluster.run_at(&cluster.nodes[0], &format!("cluster promote {STANDBY} --wait 0s")).exits(6);
+    cluster.run_at(&cluster.nodes[0], &format!("cluster promote {STANDBY} --wait 100ms")).exits(6);
 
     // The second run finds the standby among the former members.
     for _ in 0..2 {
@@ -63,6 +63,7 @@ fn a_standby_stays_one_through_a_renewal_and_a_replacement_until_it_is_promoted(
     cluster.run_at(&cluster.nodes[0], &format!("cluster promote {STANDBY}")).succeeds();
     wait_for_status(&cluster, "2 of 2 up").does_not_print("Standby");
     cluster.run_at(&cluster.nodes[0], &format!("cluster remove {STANDBY} --yes")).succeeds();
+    lose_disk(&mut cluster.nodes[1]);
     prepare(&cluster, &format!("--replace {STANDBY}")).succeeds().does_not_print("as a standby");
 }
 
