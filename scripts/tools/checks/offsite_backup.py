@@ -72,7 +72,15 @@ def start_s3(work: Path, port: int) -> Daemon:
     data.mkdir()
     (data / "keys.json").write_text(json.dumps({"identities": identities}), encoding="utf-8")
 
-    names = ["master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"]
+    names = [
+        "master.port",
+        "master.port.grpc",
+        "volume.port",
+        "volume.port.grpc",
+        "filer.port",
+        "filer.port.grpc",
+        "s3.port.grpc",
+    ]
     flags = [f"-{name}={free}" for name, free in zip(names, local.free_ports(len(names)), strict=True)]
     flags += ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.volumeSizeLimitMB=64"]
     flags += ["-s3", f"-s3.port={port}", "-s3.port.iceberg=0", f"-s3.config={data}/keys.json"]
@@ -106,7 +114,10 @@ def check_failures(operator: Host, backup_host: Host, port: int) -> None:
         expect(FAILURE_MAIL in mail and cause in mail, f"the mail names the cause of {what}: {mail}")
         expect_equal(operator.stored(), before, f"stored backups after {what}", show=True)
 
-    for name, what, cause in [("backup.token", "a failed save", "error: "), ("backup.recipients", "a failed encryption", "age: ")]:
+    for name, what, cause in [
+        ("backup.token", "a failed save", "error: "),
+        ("backup.recipients", "a failed encryption", "age: "),
+    ]:
         (backup_host.home / name).write_text("wrong\n", encoding="utf-8")
         expect_noticed(what, cause)
         shutil.copy(operator.home / name, backup_host.home)
@@ -130,7 +141,9 @@ def check_token(cluster: Cluster[Member], token: str) -> None:
         if operation.get("x-needs-right") not in (None, "save_backups")
     ]
     expect(len(routes) > 50, f"the API describes its routes: {routes}")
-    expect_equal([route for route in routes if status(*route) != 403], [], f"of {len(routes)} routes, the token may use", show=True)
+    expect_equal(
+        [route for route in routes if status(*route) != 403], [], f"of {len(routes)} routes, the token may use", show=True
+    )
     expect_equal(status("POST", "/api/v1/tokens", {"label": "another"}), 403, "the status for creating a token", show=True)
     expect_equal(status("GET", "/metrics"), 403, "the status for reading the metrics", show=True)
 
