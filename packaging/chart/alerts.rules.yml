@@ -620,11 +620,12 @@ groups:
             A node that is new, or has been down for a long time, first has to install a snapshot. Wait unless `status` reports
             that the snapshot cannot be delivered.
       # The four cases are: half of the targets are down; half of the voters are down or not targets; a cluster has lost all
-      # of its targets, and not merely changed its `cluster` label; and there are no targets at all.
+      # of its targets, and not merely changed its `cluster` label; and there are no targets at all. A target that is down
+      # does not say whether it is a standby, so the first case does not apply to a cluster that reports one.
       - alert: InsufficientMembers
         expr: >-
-          sum by (job, cluster, namespace, service) (up{job="quartermaster"}) <= count by (job, cluster, namespace, service) (up{job="quartermaster"}) / 2
-          or sum by (job, cluster, namespace, service) (up{job="quartermaster"}) <= quartermaster:voters:count / 2
+          (sum by (job, cluster, namespace, service) (up{job="quartermaster"}) <= count by (job, cluster, namespace, service) (up{job="quartermaster"}) / 2 unless on (job, cluster, namespace, service) quartermaster_standby_up)
+          or sum by (job, cluster, namespace, service) (up{job="quartermaster"} unless on (job, cluster, namespace, service, instance) quartermaster_raft_state{state="learner"} == 1 or 0 * up{job="quartermaster"}) <= quartermaster:voters:count / 2
           or (0 * group by (job, cluster, namespace, service) (last_over_time(up{job="quartermaster"}[1d])) unless on (job, cluster, namespace, service) up{job="quartermaster"} unless on (job, namespace, service) up{job="quartermaster",service!=""})
           or 0 * absent_over_time(up{job="quartermaster"}[1d])
         for: 3m
@@ -634,13 +635,14 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#insufficientmembers'
           runbook_text: |
             Prometheus cannot scrape at least half of the members. If they are down, writes and linearizable reads return 503. Reads
-            with `consistency=stale` still work.
+            with `consistency=stale` still work. A standby does not count.
 
             1. Start the stopped nodes, but never from a copy of a data directory. If one exits, look up
                [its last log line](../operate/troubleshooting.md#a-node-stays-down). On Kubernetes, look for
                [a dead machine](../operate/kubernetes-recovery.md#a-dead-machine) or a [broken upgrade](../operate/kubernetes.md#upgrade).
             2. Only if a majority of the disks are permanently lost, [rescue](../operate/recovery.md#rescue-a-cluster) the cluster, on
-               Kubernetes [with a Job](../operate/kubernetes-recovery.md#rescue).
+               Kubernetes [with a Job](../operate/kubernetes-recovery.md#rescue). If their whole site is lost, see
+               [Survive the loss of a site](../operate/site-loss.md).
 
             If `status` succeeds, check whether the [token of Prometheus](../operate/monitoring.md#scrape-with-a-token) has expired or
             its account is disabled. Also check the targets, because missing targets and removed nodes count as down. If you
@@ -667,8 +669,30 @@ groups:
             The cluster has no leader, so writes and linearizable reads return 503. If nodes are down, see
             [InsufficientMembers](#insufficientmembers). If disks are hanging, see [DiskHangs](#diskhangs). Otherwise the nodes
             cannot reach each other. Restore connectivity between their peer ports (8090), and do not restart them.
+      # A node has no cluster id until it has loaded its state.
+      - alert: SeveralClusters
+        expr: count by (job, cluster, namespace, service) (group by (job, cluster, namespace, service, cluster_id) (quartermaster_node_info{cluster_id!=""})) > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The nodes belong to {{ $value }} different clusters
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#severalclusters'
+          runbook_text: |
+            Nodes with the same labels report different cluster ids. This happens if old nodes still run after a rescue or a
+            restore. **Both clusters may grant the same seats, and each bills only a part of the usage.**
+
+            1. Ask each node for its cluster. The newer one has a line `Restored`, which names the cluster that it came from.
+
+                   quartermaster status --addr URL
+
+            2. Decide which cluster to keep, and stop all nodes of the other. Keep their data until you have checked
+               [what was lost](cluster.md#after-a-restore). See [Survive the loss of a site](../operate/site-loss.md).
+
+            If the clusters are meant to be separate, give each [its own labels](../operate/monitoring.md#several-clusters).
       - alert: TwoLeaders
-        expr: count by (job, cluster, namespace, service) (quartermaster_raft_is_leader == 1) > 1
+        expr: >-
+          count by (job, cluster, namespace, service) (quartermaster_raft_is_leader == 1) > 1
+          unless count by (job, cluster, namespace, service) (group by (job, cluster, namespace, service, cluster_id) (quartermaster_node_info{cluster_id!=""})) > 1
         for: 1m
         labels: { severity: warning }
         annotations:
