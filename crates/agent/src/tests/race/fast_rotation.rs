@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use fastrand::Rng;
-use quartermaster_testkit::seeds::seeds;
+use quartermaster_testkit::seeds;
 
 use super::{Change, LOG, SCHEDULE, Schedule, gzip, watching};
 use crate::config::Existing;
