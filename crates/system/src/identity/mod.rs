@@ -9,6 +9,7 @@ mod authority;
 pub(crate) mod certificate;
 mod files;
 mod prepared;
+mod rescue_notice;
 mod signature;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ pub use certificate::{
 };
 pub use files::NodeIdentity;
 pub use prepared::{Bootstrap, PreparedNode};
+pub use rescue_notice::RescueNotice;
 use serde::{Deserialize, Serialize};
 pub use signature::{CurrentSigner, Signer, verify_by_node, verify_signature};
 pub use ticket::{Ticket, TicketMember};
