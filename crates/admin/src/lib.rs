@@ -47,6 +47,7 @@ impl Server for FullServer {
     type Cert = cluster::cert::Cert;
     type Restore = cluster::restore::Restore;
     type Rescue = cluster::rescue::Rescue;
+    type IgnoreRescue = cluster::ignore_rescue::IgnoreRescue;
     type Backup = backup::Backup;
 
     fn serve(self, command: serve::Serve) -> Result<(), Failure> {

@@ -215,6 +215,7 @@ impl<S: Server> Command<S> {
                         | Cluster::ResetAdmin(_)
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
+                        | Cluster::IgnoreRescue(_)
                         | Cluster::Rollout(_)
                 )
                 | Command::Logout
@@ -252,6 +253,7 @@ impl<S: Server> Command<S> {
                         | Cluster::ResetAdmin(_)
                         | Cluster::Restore(_)
                         | Cluster::Rescue(_)
+                        | Cluster::IgnoreRescue(_)
                         | Cluster::Rollout(_)
                 )
                 | Command::License(License::Keygen { .. } | License::Sign { .. } | License::Inspect { .. })

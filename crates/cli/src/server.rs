@@ -22,6 +22,7 @@ pub trait Server: Debug + 'static {
     type Cert: ServerCommand;
     type Restore: ServerCommand;
     type Rescue: ServerCommand;
+    type IgnoreRescue: ServerCommand;
     type Backup: ServerCommand;
 
     /// Runs a node, which starts its own async runtime.
@@ -72,6 +73,7 @@ impl Server for NoServer {
     type Cert = Unavailable;
     type Restore = Unavailable;
     type Rescue = Unavailable;
+    type IgnoreRescue = Unavailable;
     type Backup = Unavailable;
 
     fn serve(self, _: Unavailable) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod cert;
 mod hosts;
+pub(crate) mod ignore_rescue;
 pub(crate) mod init;
 mod latest_backup;
 mod lookup;

@@ -2,21 +2,23 @@
 //! with one voter, a new cluster id and the same CA. Runs offline.
 //!
 //! The command does not change the node's state itself. It saves a *first command*, which the node applies at its next
-//! start, and which sets the new cluster id and makes the node the only member.
+//! start, and which sets the new cluster id and makes the node the only member. It also signs a notice, with which the
+//! node stops the old cluster's nodes if they return.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::StartError;
-use quartermaster_replica::offline::{load_survivor, write_first_command};
+use quartermaster_replica::offline::{add_rescue_notice, given_up, load_survivor, write_first_command};
 use quartermaster_replica::types::Member;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
 use quartermaster_server::setup::is_authority_of;
-use quartermaster_system::identity::ClusterCa;
+use quartermaster_system::identity::{ClusterCa, NodeIdentity, RescueNotice};
 use serde_json::json;
 use tokio::runtime::Handle;
 
@@ -69,6 +71,8 @@ impl ServerCommand for Rescue {
             return Err(Failure::usage("the node and the CA belong to different clusters"));
         }
 
+        refuse_if_given_up(&self.data_dir, &file)?;
+
         let failed = |error: StartError| Failure::failed(error.to_string());
         let dir = self.data_dir.clone();
         let runtime = Handle::current();
@@ -102,11 +106,19 @@ impl ServerCommand for Rescue {
             self.data_dir.display()
         ));
         warn_of_lost_usage(context, crate::now().seconds().saturating_sub(time.seconds()) / 86_400);
+
+        let cluster = uuid::Uuid::new_v4().to_string();
+        let notice = sign_notice(&authority, &state, &cluster)?;
+
+        // This is only a warning, because an outdated copy of the operator directory may be the only one left.
+        if let Some(reason) = why_unheeded(notice.as_ref(), &self.data_dir) {
+            context.out.say(&format!("warning: {reason}, so the other nodes will serve again if they start"));
+        }
+
         let question =
             format!("create a new cluster from node {} alone? The other nodes must never be restarted", file.name);
         context.client.confirm(&question, self.yes)?;
 
-        let cluster = uuid::Uuid::new_v4().to_string();
         let first_command = RestoreCluster {
             from: state.cluster_id.clone(),
             seq,
@@ -122,6 +134,9 @@ impl ServerCommand for Rescue {
             now: Moment(0),
         };
         write_first_command(&self.data_dir, &first_command).map_err(failed)?;
+        if let Some(notice) = notice {
+            add_rescue_notice(&self.data_dir, notice).map_err(|error| Failure::failed(error.to_string()))?;
+        }
         authority.add_cluster(&self.operator_dir, &cluster)?;
 
         // This write commits the rescue: from now on the node belongs to the new cluster.
@@ -137,6 +152,35 @@ impl ServerCommand for Rescue {
         context.out.say("now start this node again; then add new nodes with `quartermaster cluster prepare HOST…` and empty data directories");
         Ok(())
     }
+}
+
+/// Fails if the node has stopped because of another rescue. Agents would leave that cluster for this one, with older data.
+fn refuse_if_given_up(data_dir: &Path, file: &NodeFile) -> Result<(), Failure> {
+    let notice = given_up(data_dir, &file.cluster).map_err(|error| Failure::failed(error.to_string()))?;
+    let Some(RescueNotice { new_cluster, .. }) = notice else { return Ok(()) };
+    Err(Failure::refused(format!("cluster {new_cluster} has already been rescued from this node's cluster")).hint(
+        format!(
+            "follow \"The way back\" in docs/operate/site-loss.md. If that cluster is lost or was a mistake, first run \
+         `quartermaster cluster ignore-rescue {new_cluster} --data-dir {}`",
+            data_dir.display()
+        ),
+    ))
+}
+
+/// Returns why the old cluster's nodes will not obey a notice, if the survivor's `data_dir` shows a reason.
+fn why_unheeded(notice: Option<&RescueNotice>, data_dir: &Path) -> Option<&'static str> {
+    let Some(notice) = notice else { return Some("the cluster's upgrade to this version was not finalized") };
+    let is_distrusted =
+        NodeIdentity::load(&data_dir.join("identity")).is_ok_and(|node| notice.verify(&node.ca).is_err());
+    is_distrusted.then_some("the node does not trust the CA in --operator-dir")
+}
+
+/// Signs the notice for the old cluster's nodes, unless they may run a release that does not know it.
+fn sign_notice(authority: &ClusterCa, old: &State, new_cluster: &str) -> Result<Option<RescueNotice>, Failure> {
+    if !old.rules.announces_rescues() {
+        return Ok(None);
+    }
+    Ok(Some(RescueNotice::sign(authority, &old.cluster_id, new_cluster)?))
 }
 
 /// Fails if another member still responds, because the old and the new cluster must never run side by side.
@@ -158,4 +202,24 @@ async fn refuse_if_others_respond(
         "if a majority of the nodes can run, start them instead. Otherwise stop {name} permanently. If another \
          program uses that address, add --gone {name}"
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::state::{RULES_18, RULES_19};
+
+    use super::*;
+
+    #[test]
+    fn a_rescue_is_announced_only_under_rules_19_and_says_so_otherwise() {
+        let authority = ClusterCa::create("old").unwrap();
+        let data_dir = tempfile::tempdir().unwrap();
+        for (rules, is_announced) in [(RULES_18, false), (RULES_19, true)] {
+            let old = State { rules, cluster_id: "old".into(), ..State::default() };
+            let notice = sign_notice(&authority, &old, "new").unwrap();
+
+            assert_eq!(notice.is_some(), is_announced);
+            assert_eq!(why_unheeded(notice.as_ref(), data_dir.path()).is_none(), is_announced);
+        }
+    }
 }

@@ -56,6 +56,8 @@ pub(super) enum ClusterCommand<S: Server> {
     Restore(S::Restore),
     /// Recover from one surviving disk when a majority of the nodes is permanently lost (offline)
     Rescue(S::Rescue),
+    /// Keep a node of the old cluster in service after a rescue that was a mistake (offline)
+    IgnoreRescue(S::IgnoreRescue),
     /// Print the site id that vendors issue licenses for: a hash of the CA's public key
     Site {
         /// Read the id from this CA certificate, such as operator/ca.pem, instead of from the cluster
@@ -135,6 +137,7 @@ impl<S: Server> ClusterCommand<S> {
             ClusterCommand::ResetAdmin(reset) => reset.run(context).await,
             ClusterCommand::Restore(restore) => restore.run(context).await,
             ClusterCommand::Rescue(rescue) => rescue.run(context).await,
+            ClusterCommand::IgnoreRescue(ignore) => ignore.run(context).await,
             ClusterCommand::Ticket(ticket) => ticket.run(context).await,
             ClusterCommand::Join(join) => join.run(context).await,
             ClusterCommand::Site { file } => site(context, file.as_deref()).await,

@@ -6,10 +6,11 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 
 /// Commands and aliases that delete something, take it away from its holder, or cannot be undone.
-const DESTRUCTIVE_COMMANDS: [&str; 15] = [
+const DESTRUCTIVE_COMMANDS: [&str; 16] = [
     "delete",
     "distrust",
     "forget",
+    "ignore-rescue",
     "logout",
     "release",
     "remove",

@@ -334,5 +334,7 @@ predicates! {
     RULES_19 {
         /// A role can have the right to save backups, and the role `admin` has it.
         has_backup_right,
+        /// A rescue signs a notice, which stops the old cluster's nodes. They report how long their majority has worked.
+        announces_rescues,
     }
 }

@@ -12,6 +12,7 @@ pub(crate) mod calendar;
 pub(crate) mod clock;
 pub(crate) mod clock_sync;
 pub(crate) mod election;
+pub(crate) mod given_up;
 pub(crate) mod history;
 pub(crate) mod joint;
 pub(crate) mod members;

@@ -17,9 +17,9 @@ use super::health::succession::is_reached_by_majority;
 use super::shared::{Leadership, Raft, Shared};
 use super::{report, stats};
 use crate::cluster::clock::TimeStatus;
-use crate::cluster::election;
 use crate::cluster::members::system;
 use crate::cluster::successor::{self, Reason};
+use crate::cluster::{election, given_up};
 use crate::ignore;
 use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
@@ -71,8 +71,11 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
         let has_failed = shared.reads.catch_up(Instant::now() + CONFIRM_TIMEOUT).await.is_err();
         let lost = stats::quorum_lost(&shared);
         shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
-        let follows_confirmed_leader = !has_failed && lost.is_none() && !shared.leads();
-        shared.outages.follows(follows_confirmed_leader);
+        let is_confirmed = !has_failed && lost.is_none();
+        shared.outages.follows(is_confirmed && !shared.leads());
+        if is_confirmed {
+            given_up::note_majority(&shared);
+        }
 
         match lost {
             Some(age) if !was_lost && shared.peers.is_removed() => {

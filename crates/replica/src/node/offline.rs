@@ -15,6 +15,7 @@ use crate::apply::journal::{POSITION_KEY, Position};
 use crate::apply::state::{self, LoadedState};
 use crate::apply::verify::{Verification, verify_database};
 use crate::cluster::bootstrap;
+pub use crate::cluster::given_up::files::{add_rescue_notice, given_up, ignore_rescue};
 use crate::log::{LogOptions, LogStore};
 use crate::peers::messages::Vote;
 use crate::store::StateDb;

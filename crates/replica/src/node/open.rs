@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use quartermaster_system::identity::RescueNotice;
 use tokio::sync::watch;
 
 use super::known_addresses::{self, KnownAddresses};
@@ -18,7 +19,7 @@ use crate::apply::rules_mark::RulesMark;
 use crate::apply::state::{self, AppliedState, LoadedState};
 use crate::apply::{last_resort, snapshot};
 use crate::cluster::bootstrap::FirstCommand;
-use crate::cluster::history;
+use crate::cluster::{given_up, history};
 use crate::host;
 use crate::log::{LogOptions, LogStore};
 use crate::read::published_state::FrozenState;
@@ -39,6 +40,8 @@ pub(super) struct NodeData {
     pub first: Option<FirstCommand>,
     pub known_addresses: KnownAddresses,
     pub running_time: RunningTime,
+    /// The notices that this node shows to the clusters that it was rescued from.
+    pub rescue_notices: Vec<RescueNotice>,
 }
 
 /// Opens the databases and replays the journal up to its last flushed position. This function blocks.
@@ -50,7 +53,9 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
         // founds a new cluster on that data, so the rejection no longer applies.
         crate::ignore(std::fs::remove_file(dirs.conflict()));
     }
+    given_up::check_not_given_up(&dirs.root, &options.cluster)?;
     history::check_no_conflict(&dirs)?;
+    let rescue_notices = given_up::files::own_notices(&dirs.root).map_err(StartError::other)?;
 
     addresses::recall_addresses(&options.dir);
     let known_addresses = known_addresses::recall(&options.dir);
@@ -97,7 +102,18 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
     rules.store().map_err(StartError::other)?;
     let journal = Journal::new(db, position.clone(), rules);
     let running_time = RunningTime::recall(&dirs.root, options.newest_rules, applied_state.ledger.state.now);
-    Ok(NodeData { log, journal, applied_state, position, replayed, day_starts, first, known_addresses, running_time })
+    Ok(NodeData {
+        log,
+        journal,
+        applied_state,
+        position,
+        replayed,
+        day_starts,
+        first,
+        known_addresses,
+        running_time,
+        rescue_notices,
+    })
 }
 
 /// Removes the temporary files of an earlier run. This comes first, because the disk may be full.

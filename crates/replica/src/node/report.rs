@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::obstacles::addresses;
 use super::shared::Shared;
 use super::stats;
-use crate::cluster::clock;
+use crate::cluster::{clock, given_up};
 use crate::host;
 use crate::types::{Disk, NodeReport, PeerStatus};
 
@@ -31,7 +31,8 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
     reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok() && !shared.peers.is_blocked(node));
     let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);
     let just_lost = reaches.iter().copied().filter(|&node| !responds(node)).collect();
-    let serves_rules = shared.published.newest().state.rules >= shared.oldest_served_rules();
+    let rules = shared.published.newest().state.rules;
+    let serves_rules = rules >= shared.oldest_served_rules();
 
     NodeReport {
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
@@ -45,6 +46,8 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
         takes_writes: Some(stats::quorum_lost(shared).is_none() && !shared.busy.get() && serves_rules),
         is_busy: shared.busy.get(),
         is_overloaded: shared.overload.is_current(),
+        majority_time: shared.given_up.majority_time.get().filter(|_| rules.announces_rescues()),
+        two_clusters: given_up::two_clusters(shared),
         reaches: Some(reaches),
         just_lost,
         lookups: addresses::problems(shared),

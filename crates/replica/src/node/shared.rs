@@ -26,6 +26,7 @@ use crate::apply::snapshot::Snapshots;
 use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::clock::Clock;
+use crate::cluster::given_up::GivenUp;
 use crate::cluster::outages::Outages;
 use crate::cluster::peer_reports::PeerReports;
 use crate::cluster::timing::{Delays, Timing};
@@ -198,6 +199,7 @@ pub(crate) struct Shared {
     /// Held while the journal is read for a comparison with a peer.
     pub history_reads: Arc<tokio::sync::Mutex<()>>,
     pub outages: Outages,
+    pub given_up: GivenUp,
     /// Counters and histograms.
     pub counters: Counters,
     /// The current leader and term.

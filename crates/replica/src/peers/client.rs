@@ -20,6 +20,7 @@ use super::framing::{ByteCounters, Link, LinkError};
 use super::history::{Greeting, HistoryCheck};
 use super::messages::{Acknowledgement, LeaderId, PeerCall, PeerReply, Purpose, Rejection, RequestBody, ResponseBody};
 use super::presence::Presence;
+use super::rescues::Rescues;
 use super::rollback_guard::RollbackGuard;
 use super::snapshot_progress::SnapshotProgress;
 use crate::types::{Member, NodeReport};
@@ -151,6 +152,7 @@ struct Inner {
     incoming_snapshot: SnapshotProgress,
     replication_panicked: Arc<Notify>,
     history: Arc<HistoryCheck>,
+    rescues: Arc<Rescues>,
 }
 
 /// One peer: its address, what it acknowledged, and the connection for calls.
@@ -180,6 +182,7 @@ pub(crate) struct Peer {
     /// disappears however the transfer ends.
     pub(super) snapshot_in_flight: Mutex<Weak<u64>>,
     pub(super) history: Arc<HistoryCheck>,
+    rescues: Arc<Rescues>,
     pause: Mutex<Backoff>,
     count: Arc<ByteCounters>,
     failures: AtomicU64,
@@ -236,6 +239,7 @@ impl Peers {
                 incoming_snapshot: SnapshotProgress::default(),
                 replication_panicked: Arc::default(),
                 history: Arc::default(),
+                rescues: Arc::default(),
             }),
         }
     }
@@ -254,6 +258,11 @@ impl Peers {
     /// Returns the check that every connection to or from a peer must pass.
     pub(crate) fn history(&self) -> &HistoryCheck {
         &self.inner.history
+    }
+
+    /// Returns the notices of rescues that this node shows and has received.
+    pub(crate) fn rescues(&self) -> &Rescues {
+        &self.inner.rescues
     }
 
     /// Returns the progress of the snapshot that this node is receiving.
@@ -439,7 +448,7 @@ impl Inner {
     fn update_member(&self, peers: &mut BTreeMap<u64, Arc<Peer>>, node: u64, member: &Member) -> Arc<Peer> {
         let peer = peers.entry(node).or_insert_with(|| {
             let addresses = Addresses::recall(self.recalled.get(&node).cloned().unwrap_or_default());
-            Arc::new(Peer::new(node, addresses, self.other_addresses.get(&node).cloned(), Arc::clone(&self.history)))
+            Arc::new(Peer::new(node, addresses, self))
         });
         peer.addresses.lock().announce(&member.peer);
         Arc::clone(peer)
@@ -447,18 +456,19 @@ impl Inner {
 }
 
 impl Peer {
-    fn new(node: u64, addresses: Addresses, other_address: Option<String>, history: Arc<HistoryCheck>) -> Self {
+    fn new(node: u64, addresses: Addresses, peers: &Inner) -> Self {
         Self {
             node,
             addresses: Mutex::new(addresses),
-            other_address,
+            other_address: peers.other_addresses.get(&node).cloned(),
             rollback_guard: Mutex::default(),
             calls: Mutex::default(),
             is_connected: AtomicBool::new(false),
             failed_entry_connections: AtomicU32::new(0),
             snapshot_error: Mutex::default(),
             presence: watch::Sender::default(),
-            history,
+            history: Arc::clone(&peers.history),
+            rescues: Arc::clone(&peers.rescues),
             awaits_commit: Arc::default(),
             entries_interrupted: Notify::new(),
             snapshot_in_flight: Mutex::default(),
@@ -484,6 +494,9 @@ impl Peer {
         let connected = self.open(local, &addresses, purpose).await;
         let removed = matches!(connected, Err(LinkError::Rejected(Rejection::NoMember)));
         self.says_removed.store(removed, Ordering::Relaxed);
+        if let Err(LinkError::Rejected(Rejection::Rescued(notice))) = &connected {
+            self.rescues.receive(self.node, notice);
+        }
 
         match &connected {
             Ok(_) => *self.pause.lock() = Backoff::default(),

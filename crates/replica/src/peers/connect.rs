@@ -54,8 +54,10 @@ pub(super) async fn connect_any<'a>(
             if untried.is_empty() { Ok(running.next().await) } else { timeout(HEAD_START, running.next()).await };
         match finished {
             Ok(Some((index, Ok(link)))) => return Ok((&addresses[index], link)),
-            // The right peer was reached and says that this node is not a member. It would say the same at any address.
-            Ok(Some((_, Err(error @ LinkError::Rejected(Rejection::NoMember))))) => return Err(error),
+            // The right peer was reached and no longer has this node as a member. It would say the same at any address.
+            Ok(Some((_, Err(error @ LinkError::Rejected(Rejection::NoMember | Rejection::Rescued(_)))))) => {
+                return Err(error);
+            }
             Ok(Some((0, Err(error)))) => first_error = error,
             Ok(Some(_)) | Err(_) => {}
             Ok(None) => return Err(first_error),

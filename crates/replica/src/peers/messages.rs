@@ -11,6 +11,7 @@ use bytes::Bytes;
 use openraft::alias;
 use openraft::errors::RPCError;
 use quartermaster_core::codec::sha256::Hash;
+use quartermaster_system::identity::RescueNotice;
 use serde::{Deserialize, Serialize};
 
 pub use super::history::{AppliedPosition, Summary};
@@ -20,7 +21,7 @@ use crate::types::{DeltaBase, Member, NodeReport, PeerStatus, TypeConfig, encodi
 pub const WIRE_FORMAT: u8 = 1;
 /// The latest message set that this build supports. All sets use [`WIRE_FORMAT`]. A peer closes a connection on which it
 /// receives an unknown message, so a message of a later set may only be sent to peers that announce that set.
-pub const NEWEST_MESSAGES: u8 = 6;
+pub const NEWEST_MESSAGES: u8 = 7;
 /// The oldest message set that this build supports, which is that of version 0.6.
 pub const OLDEST_MESSAGES: u8 = 6;
 /// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
@@ -122,6 +123,9 @@ pub enum Rejection {
     /// Keeps a position that released versions still decode.
     #[error("unknown reason")]
     WentBack(Removed),
+    /// Like [`Rejection::OtherCluster`], from a node that was rescued from the caller's cluster. Since message set 7.
+    #[error("it belongs to another cluster, and says that it was rescued from this one")]
+    Rescued(Box<RescueNotice>),
 }
 
 /// A request to a peer that is not part of Raft. New variants must be added at the end.

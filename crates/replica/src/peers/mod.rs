@@ -25,6 +25,7 @@ mod handlers;
 pub(crate) mod history;
 pub mod messages;
 mod presence;
+mod rescues;
 mod rollback_guard;
 mod server;
 pub(crate) mod snapshot_progress;

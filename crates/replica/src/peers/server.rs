@@ -268,7 +268,14 @@ impl<I: RequestHandler> ServerState<I> {
             Security::Tls { authority, .. } => name.cluster != *authority,
             Security::PlainLoopback => false,
         };
-        if hello.cluster != local.cluster || certificate.is_some_and(is_other_cluster) {
+        if certificate.is_some_and(is_other_cluster) {
+            return Err(Rejection::OtherCluster);
+        }
+        if hello.cluster != local.cluster {
+            let is_authentic = hello.target == local.node && certificate.is_none_or(|name| name.node == hello.node);
+            if is_authentic && let Some(notice) = self.peers.rescues().show(hello) {
+                return Err(Rejection::Rescued(Box::new(notice)));
+            }
             return Err(Rejection::OtherCluster);
         }
         if hello.target != local.node {

@@ -229,6 +229,7 @@ pub(crate) fn default_options(id: u64, dir: &Path, address: &str) -> Options {
         on_sync: None,
         on_rules: None,
         certificates: Arc::default(),
+        trusted_cas: Arc::default(),
         peer_address: BTreeMap::new(),
     }
 }
@@ -248,6 +249,8 @@ pub(crate) fn full_report() -> NodeReport {
         "takes_writes": true,
         "is_busy": true,
         "is_overloaded": true,
+        "majority_time": {"secs": 600, "nanos": 0},
+        "two_clusters": {"old_cluster": "o", "new_cluster": "n"},
         "reaches": [3],
         "just_lost": [3],
         "lookups": [{"host": "h", "error": "e", "has_address": true}],

@@ -13,7 +13,7 @@ pub(crate) use raft::{OwnedDir, remove_snapshot};
 pub(crate) use report::HANGS_AFTER;
 pub use report::{
     CertificateStatus, Disk, FillsUp, LookupProblem, NodeReport, PeerStatus, Room, ShortPast, SnapshotTransfer,
-    Validity,
+    TwoClusters, Validity,
 };
 pub(crate) use request::SubmitWhen;
 pub use request::{Consistency, Page, PageBack, Unavailable};

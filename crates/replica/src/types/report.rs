@@ -40,6 +40,12 @@ pub struct NodeReport {
     pub is_busy: bool,
     /// True if the node has turned clients away within the last minute.
     pub is_overloaded: bool,
+    /// How long the node has been in a working majority; `None` if it is in none, and before rules version 19.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub majority_time: Option<Duration>,
+    /// Set if the node knows that a rescued cluster and the one that it was rescued from are both running.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub two_clusters: Option<TwoClusters>,
 
     /// The peers that respond to the node, except those that it has rejected or cannot send entries to.
     pub reaches: Option<BTreeSet<u64>>,
@@ -105,6 +111,13 @@ pub struct PeerStatus {
     pub states: Vec<(u64, Hash)>,
     /// The node's wall clock, in milliseconds since the Unix epoch.
     pub wall_ms: i64,
+}
+
+/// The ids of a cluster, and of one that was rescued from it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TwoClusters {
+    pub old_cluster: String,
+    pub new_cluster: String,
 }
 
 /// The size of a file system.

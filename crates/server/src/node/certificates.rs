@@ -69,7 +69,7 @@ pub(super) struct Certificates {
     pub(super) clients: Option<Tls>,
     pub(super) signer: CurrentSigner,
     /// The content of `ca.pem` when it was last loaded.
-    authority: Mutex<String>,
+    pub(super) authority: Arc<Mutex<String>>,
     /// What the node reports about its certificates.
     pub(super) status: Arc<Mutex<CertificateStatus>>,
 }
@@ -98,7 +98,7 @@ impl Certificates {
         let clients = if config.plain_http { None } else { Some(Tls::load(&certificate, &key)?) };
 
         let signer = CurrentSigner::new(Arc::new(Signer::new(&identity)?));
-        let authority = Mutex::new(identity.ca.clone());
+        let authority = Arc::new(Mutex::new(identity.ca.clone()));
         let certificates =
             Certificates { node, dir, custom_api, prepared, peers, clients, signer, authority, status: Arc::default() };
         certificates.publish(&identity)?;

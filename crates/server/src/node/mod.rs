@@ -364,6 +364,7 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
         on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),
         on_rules: Some(Arc::new(rules_version_recorder(config.data_dir.clone()))),
         certificates: Arc::clone(&certificates.status),
+        trusted_cas: Arc::clone(&certificates.authority),
         peer_address: config.peer_address.clone(),
     }
 }

@@ -12,19 +12,24 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::local;
+use crate::cluster::given_up;
 use crate::node::shared::Shared;
 use crate::peers::history::Summary;
 use crate::peers::messages::{PeerCall, PeerReply};
 
 /// Pause between two rounds of comparisons.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Time to wait for a peer. A running peer responds within four round trips, even over a new connection.
+/// Time to wait for a peer. A running peer responds within four round trips, even over a new connection. This
+/// also limits how long a starting node waits for a standby that may have been rescued.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Compares histories until the task is aborted or this node is outvoted.
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         sleep(INTERVAL).await;
+        // This comes first, because it may wait for voters, and the summaries must be fresh.
+        given_up::check(&shared).await;
+
         let summaries = compare_with_peers(&shared).await;
         let Some(majority) = opposing_majority(&shared, &summaries).await else { continue };
 

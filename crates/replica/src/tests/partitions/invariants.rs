@@ -62,11 +62,12 @@ fn describe(node: &Node) -> String {
     parts.join(", ")
 }
 
-/// Checks that a node stops only because of a full disk, or because of a conflict after a rollback.
+/// Checks that a node stops only because of a full disk, a conflict after a rollback, or a rescue.
 fn check_failure(testbed: &Testbed, node: &Node) -> Result<(), String> {
     let Some(reason) = node.failure() else { return Ok(()) };
     let has_conflict = testbed.has_rolled_back.get() && node.dir.join("conflict").exists();
-    if has_conflict || testbed.machine(node.id).process.disk.has_refused_a_write() {
+    let is_given_up = testbed.expects_given_up.get() && reason.contains("was given up");
+    if has_conflict || is_given_up || testbed.machine(node.id).process.disk.has_refused_a_write() {
         return Ok(());
     }
     Err(format!("node {} has failed: {reason}", node.id))

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quartermaster_core::domain::rules::Rules;
 
 use crate::host::disk::copy_tree;
@@ -31,6 +32,8 @@ pub(super) struct Release {
 
 /// What a node reads from its configuration when it starts.
 pub(super) struct Settings {
+    pub cluster: &'static str,
+    pub trusted_cas: Arc<Mutex<String>>,
     pub flush_policy: FlushPolicy,
     pub peer_listen: SocketAddr,
     pub peer_address: BTreeMap<u64, String>,
@@ -51,11 +54,13 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn boot(simulation: &Rc<Simulation>, id: u64, disk: PathBuf, settings: Settings) -> Machine {
-        let Settings { flush_policy, peer_listen, peer_address, readers, release } = settings;
+        let Settings { cluster, trusted_cas, flush_policy, peer_listen, peer_address, readers, release } = settings;
         let Release { newest_rules, holds_upgrade } = release;
         simulation.network().power_on(id);
         let address = peer_listen.to_string();
         let options = Options {
+            cluster: cluster.to_owned(),
+            trusted_cas,
             flush_policy,
             peer_address,
             readers,

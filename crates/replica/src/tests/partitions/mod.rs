@@ -11,6 +11,7 @@ mod conditions;
 mod conflicts;
 mod days;
 mod failover;
+mod given_up;
 mod health;
 mod history;
 mod interruptions;

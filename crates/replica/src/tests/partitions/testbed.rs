@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +22,7 @@ use crate::host::disk::copy_tree;
 use crate::host::{self, Outcome, Simulation, network};
 use crate::node::purge::renew_snapshot;
 use crate::peers::messages::MembersCall;
-use crate::tests::fixture::{Node, init_logging, readers, wait_until};
+use crate::tests::fixture::{CLUSTER, Node, init_logging, readers, wait_until};
 use crate::{FlushPolicy, Unavailable, create, ignore};
 
 /// The pause between two polls.
@@ -94,6 +96,12 @@ pub(super) struct Testbed {
     pub emptied: Cell<Option<u64>>,
     /// True once a disk has been rolled back. From then on, nodes may stop because of conflicts.
     pub has_rolled_back: Cell<bool>,
+    /// True while nodes may stop because their cluster was given up.
+    pub expects_given_up: Cell<bool>,
+    /// The cluster id of each node that was rescued.
+    pub clusters: RefCell<BTreeMap<u64, &'static str>>,
+    /// The CAs that all nodes trust.
+    pub trusted_cas: Arc<Mutex<String>>,
     /// The nodes that have taken over the clients of those that were replaced or removed.
     pub successors: RefCell<BTreeMap<u64, u64>>,
     /// The node that listens at an address which the others cannot know.
@@ -125,6 +133,9 @@ impl Testbed {
             members: RefCell::default(),
             emptied: Cell::default(),
             has_rolled_back: Cell::default(),
+            expects_given_up: Cell::default(),
+            clusters: RefCell::default(),
+            trusted_cas: Arc::default(),
             successors: RefCell::default(),
             unannounced: Cell::default(),
             peer_address: RefCell::default(),
@@ -225,7 +236,16 @@ impl Testbed {
         // readers, because the seed's remainder also selects the scenario.
         let readers = readers(self.seed % 2 + id);
         let release = self.releases.borrow().get(&id).copied().unwrap_or(self.first_release);
-        Settings { flush_policy: self.flush_policy, peer_listen: self.address(id), peer_address, readers, release }
+        let cluster = self.clusters.borrow().get(&id).copied().unwrap_or(CLUSTER);
+        Settings {
+            cluster,
+            trusted_cas: Arc::clone(&self.trusted_cas),
+            flush_policy: self.flush_policy,
+            peer_listen: self.address(id),
+            peer_address,
+            readers,
+            release,
+        }
     }
 
     fn expect_notice_within(&self, time: Duration) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use quartermaster_core::codec;
+use quartermaster_system::identity::{ClusterCa, RescueNotice};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -34,6 +35,26 @@ async fn a_node_of_another_cluster_is_turned_away() {
     let other = LocalNode { cluster: "0198-other".to_owned(), ..plain(1) };
     assert!(refused(&two, other).await.contains("another cluster"));
     still_serves(&two, plain(1)).await;
+    two.stop().await;
+}
+
+#[tokio::test]
+async fn a_rescued_node_shows_its_notice_only_to_old_members_that_can_decode_it() {
+    let authority = ClusterCa::create(CLUSTER).expect("an authority");
+    let notice = RescueNotice::sign(&authority, CLUSTER, "0198-new").expect("signed");
+    let two = Endpoint::start(LocalNode { cluster: "0198-new".to_owned(), ..plain(2) }).await;
+    two.peers.rescues().set_own(vec![notice.clone()]);
+
+    // Version 0.14 announces message set 6.
+    for (newest, purpose, expected) in [
+        (NEWEST_MESSAGES, Purpose::Calls, Rejection::Rescued(Box::new(notice))),
+        (6, Purpose::Calls, Rejection::OtherCluster),
+        (NEWEST_MESSAGES, Purpose::Join, Rejection::OtherCluster),
+    ] {
+        assert_eq!(two.say_hello(newest, purpose).await.1, Welcome::No(expected));
+    }
+    let stranger = LocalNode { cluster: "0198-other".to_owned(), ..plain(1) };
+    assert!(refused(&two, stranger).await.ends_with("it belongs to another cluster"));
     two.stop().await;
 }
 
@@ -93,8 +114,10 @@ async fn a_tls_cluster_rejects_plaintext_connections() {
 #[tokio::test]
 async fn a_peer_is_only_refused_for_a_message_set_that_is_too_old() {
     let two = Endpoint::start(plain(2)).await;
-    let accepted = Welcome::Accepted { format: 6 };
-    for (messages, expected) in [(5, Welcome::No(Rejection::NoPeer)), (6, accepted.clone()), (7, accepted)] {
+    let accepted = |format| Welcome::Accepted { format };
+    for (messages, expected) in
+        [(5, Welcome::No(Rejection::NoPeer)), (6, accepted(6)), (7, accepted(7)), (8, accepted(7))]
+    {
         assert_eq!(two.say_hello(messages, Purpose::Calls).await.1, expected, "message set {messages}");
     }
     two.stop().await;
