@@ -169,6 +169,7 @@ pub(super) fn cluster(live: schema::Cluster, past: &State) -> schema::Cluster {
         clocks_ahead_ms: None,
         must_set_time: false,
         rejected_nodes: Vec::new(),
+        two_clusters: None,
         former_members: Vec::new(),
         last_removal: None,
         ..live

@@ -91,7 +91,7 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
         return vec![error(kinds::NODE_REMOVED, &node_name(cluster, cluster.node), step, text)];
     }
 
-    let mut all = Vec::new();
+    let mut all = Vec::from_iter(two_clusters(cluster));
     if cluster.quorum_lost_ms.is_some() || cluster.leader.is_none() {
         all.push(error(kinds::NO_MAJORITY, "", step_without_majority(cluster), || match cluster.quorum_lost_ms {
             Some(ms) => {
@@ -161,6 +161,23 @@ fn damage(member: &Member) -> Option<Finding<'_>> {
     let text = || format!("node {} has damaged files ({}): replace it", member.name, member.damaged_files.join(", "));
     let step = "replace the node, starting from an empty disk, with `cluster prepare --replace`";
     Some(error(kinds::NODE_DAMAGED, &member.name, step, text))
+}
+
+/// Returns an error if both sides of a rescue are running.
+fn two_clusters(cluster: &Cluster) -> Option<Finding<'_>> {
+    const CHOOSE: &str = "keep one of them. To keep the rescued cluster, stop all nodes of the old one; restarting all \
+        old voters together also stops them. To keep the old cluster, stop the rescued one, and run `cluster \
+        ignore-rescue` with its id on each old node. See \"If both clusters serve\" in docs/operate/site-loss.md";
+
+    let both = cluster.two_clusters.as_ref()?;
+    Some(error(kinds::TWO_CLUSTERS, "", CHOOSE, move || {
+        let name = |id: &str| if id == cluster.cluster_id { format!("{id} (this one)") } else { id.to_owned() };
+        format!(
+            "cluster {} was rescued from cluster {}, which is still running: both can grant the same seats",
+            name(&both.new_cluster_id),
+            name(&both.old_cluster_id)
+        )
+    }))
 }
 
 /// Returns the member or the responding node, if its expired certificates keep the two from connecting.
@@ -302,6 +319,19 @@ mod tests {
         };
         assert_eq!(item(5).text, "node n2 has been down since noon, and the certificates of n2 have expired");
         assert!(!item(5).next_step.contains("network") && item(15).next_step.contains("network"));
+    }
+
+    #[test]
+    fn both_sides_of_a_rescue_say_which_was_rescued_from_which() {
+        for (own, expected) in [
+            ("old", "cluster new was rescued from cluster old (this one), which is still running"),
+            ("new", "cluster new (this one) was rescued from cluster old, which is still running"),
+        ] {
+            let two_clusters = serde_json::from_str(r#"{"old_cluster_id": "old", "new_cluster_id": "new"}"#).unwrap();
+            let cluster = Cluster { cluster_id: own.into(), leader: Some(1), two_clusters, ..Cluster::default() };
+            let problems = problems(&cluster, |time| time.to_string());
+            assert!(problems.len() == 1 && problems[0].starts_with(expected), "{problems:?}");
+        }
     }
 
     #[test]

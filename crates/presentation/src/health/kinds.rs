@@ -249,6 +249,9 @@ kinds! {
     }
 
     "Nodes" {
+        TWO_CLUSTERS = Kind::new("two_clusters", PROBLEM,
+            "A rescued cluster and the one that it was rescued from are \
+            [both running](../operate/site-loss.md#if-both-clusters-serve)");
         NO_MAJORITY = Kind::new("no_majority", PROBLEM, "The cluster has no leader, and accepts no writes")
             .alerts(&["NoLeader", "InsufficientMembers"]);
         NODE_DOWN = Kind::new("node_down", PROBLEM, "A node is down, or does not respond")

@@ -64,6 +64,9 @@ pub struct Cluster {
     /// The nodes that the responding node rejects because they do not share its history; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_nodes: Vec<RejectedNode>,
+    /// Present while a rescued cluster and the one that it was rescued from are both running, and this is one of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub two_clusters: Option<TwoClusters>,
     /// The last node of each name that no member has any more; absent if there are none, or if the request specifies
     /// `at`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -71,6 +74,17 @@ pub struct Cluster {
     /// The time at which a member was last removed, while an upgrade is not finalized; otherwise absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_removal: Option<Timestamp>,
+}
+
+/// A cluster that keeps running although another one was rescued from it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct TwoClusters {
+    /// The id of the cluster that was given up.
+    pub old_cluster_id: String,
+    /// The id of the rescued cluster.
+    pub new_cluster_id: String,
 }
 
 /// A node that was removed from the cluster.

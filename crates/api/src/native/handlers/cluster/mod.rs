@@ -231,9 +231,16 @@ pub(super) fn cluster(cx: &Context, state: &State) -> schema::Cluster {
         rejected_nodes: (status.rejected.iter())
             .map(|(&id, conflict)| schema::RejectedNode { id, reason: conflict.to_string() })
             .collect(),
+        two_clusters: two_clusters(&status),
         former_members: former_members(&status, state),
         last_removal: last_removal(state).filter(|_| state.rules < NEWEST_RULES).map(Into::into),
     }
+}
+
+/// Returns the two clusters that any member knows of. In a rescued cluster, only the rescued node hears of the old one.
+fn two_clusters(status: &Status) -> Option<schema::TwoClusters> {
+    let both = status.members.iter().find_map(|member| member.report.two_clusters.clone())?;
+    Some(schema::TwoClusters { old_cluster_id: both.old_cluster, new_cluster_id: both.new_cluster })
 }
 
 /// Returns the nodes that are no longer members and whose name has not been reused. This compares with the members
