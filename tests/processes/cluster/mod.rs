@@ -15,5 +15,6 @@ pub(crate) mod outages;
 mod prepared;
 mod replacement;
 mod serve_form;
+mod site_loss;
 mod standby;
 mod twins;

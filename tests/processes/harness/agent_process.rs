@@ -41,13 +41,18 @@ impl Agent {
         let user = json!({"name": "agent", "password": PASSWORD, "roles": ["reporter"], "slave": slave});
         cluster.write("POST", "/api/v1/users", &user);
 
+        let urls: Vec<String> = cluster.nodes.iter().map(Node::url).collect();
+        Agent::with_config(
+            cluster,
+            &format!("addr = {urls:?}\nuser = 'agent'\npassword_file = {password:?}\n{settings}"),
+        )
+    }
+
+    /// Returns a stopped agent whose configuration ends with `settings`, which include its addresses and credential.
+    pub(crate) fn with_config(cluster: &Cluster, settings: &str) -> Agent {
         let config = cluster.path("agent.toml");
         let state = cluster.path("agent");
-        let urls: Vec<String> = cluster.nodes.iter().map(Node::url).collect();
-        let text = format!(
-            "state_dir = {state:?}\naddr = {urls:?}\nuser = 'agent'\npassword_file = {password:?}\nhost = 'h'\n\
-             scan_interval_ms = 50\n{settings}"
-        );
+        let text = format!("state_dir = {state:?}\nhost = 'h'\nscan_interval_ms = 50\n{settings}");
         fs::write(&config, text).expect("cannot write the configuration");
 
         Agent { config, logs: cluster.path("logs"), state, written: 0, log: cluster.path("agent.log"), process: None }
