@@ -63,6 +63,7 @@ mod source_verdicts;
 mod sources;
 mod splunk;
 mod splunk_slaves;
+mod standbys;
 mod statements;
 mod threads;
 mod tokens;
