@@ -141,7 +141,7 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
             if release >= (0, 14):
                 rules_18.check(verdict.expect, client)
             if release >= (0, 13):
-                rules_17.check(verdict.expect, client)
+                rules_17.check(verdict.expect, client, release)
             rules_8.check(verdict.expect, client)
             if release >= (0, 5):
                 rules_9.check(verdict.expect, client)

@@ -6,6 +6,7 @@ from released import settled_days, takeovers
 from released.history import DAY
 from released.questions import Question
 from released.user_files import Expect
+from released.versions import Version
 
 CONFLICTING = "conflicting"
 """A slave whose script has sent different usage under one number."""
@@ -38,9 +39,9 @@ def finish(client: Client) -> list[Question]:
     return settled_days.finish(client)
 
 
-def check(expect: Expect, client: Client) -> None:
+def check(expect: Expect, client: Client, release: Version) -> None:
     """Checks that the release's state still determines the outcome of new requests."""
-    settled_days.check(expect, client)
+    settled_days.check(expect, client, release)
     takeovers.check(expect, client)
     expect("repeats of a report that the release has counted", ["duplicate", "refused"], repeat_report(client))
     client.call(401, "GET", "/api/v1/whoami", who=ROTATED)

@@ -13,11 +13,12 @@ from released.corrected_slaves import correct
 from released.questions import Question, question
 from released.rules_8 import PERIOD
 from released.user_files import Expect
+from released.versions import Version
 
 ESTIMATED = "settled-estimated"
 """Three of its silent days are estimated. Reports have since replaced all of the first estimate, and a part of the second."""
 RAISED = "settled-raised"
-"""A day with some usage was set higher, so later reports count on top."""
+"""A day with some usage was set higher. Later reports count on top, unless 0.14 or a later release has set it."""
 ACCEPTED = "settled-accepted"
 """It has a gap of three days, of which two are settled without an amount. So is one day of its silence."""
 FORGOTTEN = "settled-forgotten"
@@ -91,13 +92,14 @@ def finish(client: Client) -> list[Question]:
     return [question(f"/api/v1/{path}") for path in paths]
 
 
-def check(expect: Expect, client: Client) -> None:
+def check(expect: Expect, client: Client, release: Version) -> None:
     expect("the release's bills with estimates", BILLS, bills(client))
     expect("the entries beside the release's settled days", ENTRIES, entries(client))
 
-    # The release has stored what is left of each estimate, and that the raised figure is none.
+    # The release has stored what is left of each estimate, and whether the raised figure is one.
     deliver(client, ESTIMATED, 4, DAYS[2], 400)
     deliver(client, RAISED, 7, DAYS[1], 50)
     deliver(client, MISSED, FIRST_NUMBER + 2, DAYS[2], 10)
-    expect("the bills after more reports", [BILLS[0] + 100, BILLS[1] + 50, 10, 10, BILLS[4] + 10], bills(client))
+    on_top = 50 if release < (0, 14) else 0
+    expect("the bills after more reports", [BILLS[0] + 100, BILLS[1] + on_top, 10, 10, BILLS[4] + 10], bills(client))
     expect("the missed days after their report", [], entries(client)[MISSED])
