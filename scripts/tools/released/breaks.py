@@ -14,7 +14,9 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS: list[Break] = []
+BREAKS: list[Break] = [
+    Break(r"openapi: /api/v1/backup: .*x-needs-right", "is told of that permission, instead of the three earlier ones"),
+]
 
 
 def find(difference: str) -> Break | None:
