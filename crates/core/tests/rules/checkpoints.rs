@@ -9,6 +9,7 @@ use quartermaster_core::domain::accounting::adjustment::AdjustUsage;
 use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
 use quartermaster_core::domain::accounting::settlement::{self, Days};
 use quartermaster_core::domain::accounting::{late_usage, silence};
+use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::Outcome;
@@ -17,7 +18,7 @@ use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Level, Report};
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, RULES_18, State};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19, State};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::backlog::BacklogReport;
@@ -202,6 +203,14 @@ fn state_under_rules_18() -> State {
     world.ledger.state
 }
 
+/// Returns a state with the mark of a standby.
+fn state_under_rules_19() -> State {
+    let mut world = World::under(RULES_19);
+    let ticket = TicketCommand::CreateStandby(CreateTicket { hash: [9; 32], ttl_ms: DAY_MS });
+    assert_matches!(world.run(world.admin(), Command::Ticket(ticket)), Outcome::Done(_));
+    world.ledger.state
+}
+
 /// The first release's checkpoint. Earlier numbers were of builds before it.
 const FIRST_CHECKPOINT: usize = 8;
 
@@ -243,6 +252,7 @@ fn the_checkpoints_of_later_rules_are_loaded_and_written_again_unchanged() {
         ("checkpoint-rules-16", state_under_rules_16()),
         ("checkpoint-rules-17", state_under_rules_17()),
         ("checkpoint-rules-18", state_under_rules_18()),
+        ("checkpoint-rules-19", state_under_rules_19()),
     ] {
         let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
         let golden: Vec<_> = golden_lines(name, &today).into_iter().map(|(_, chunk)| chunk).collect();
