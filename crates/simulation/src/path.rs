@@ -93,6 +93,7 @@ struct PathState {
     trace: Vec<Sent>,
     clock_lag_ms: u64,
     is_announced: bool,
+    says_next: bool,
 }
 
 impl Path {
@@ -106,6 +107,7 @@ impl Path {
             trace: Vec::new(),
             clock_lag_ms: 0,
             is_announced: false,
+            says_next: false,
         };
         Arc::new(Path { state: Mutex::new(state) })
     }
@@ -124,6 +126,11 @@ impl Path {
     /// Makes [`ADDRESSES`] those that the nodes announce. Otherwise, they are those of load balancers.
     pub fn announce_addresses(&self) {
         self.lock().is_announced = true;
+    }
+
+    /// Tells a waiting client that it only waits for the next free seat, whatever the real reason is.
+    pub fn always_say_next(&self) {
+        self.lock().says_next = true;
     }
 
     /// Gives this share of the requests a random fault.
@@ -203,6 +210,11 @@ impl Path {
             && let Some(nodes) = response.headers_mut().get_mut("quartermaster-nodes")
         {
             *nodes = ADDRESSES.join(" ").parse().expect("a header");
+        }
+        if self.lock().says_next {
+            let falsify =
+                |body: Bytes| String::from_utf8_lossy(&body).replace(r#""reason":"#, r#""reason":"in_use","real":"#);
+            response = response.map(|body| falsify(body).into());
         }
         if fault == Some(Fault::BrokenAfterWrite) || !cluster.is_up() {
             return Err(Failure::Interrupted("the server closed the connection".to_owned()));

@@ -82,8 +82,13 @@ fn the_simulations_find_the_flaws_of_rules_10() {
     let in_backlog = [referee::REFUSED_WHILE_IDLE, referee::AGAINST_THE_RULES];
     assert_finds(&in_backlog, |seed| Team::of_seed(seed, RULES_10).run());
 
-    let at_site = [invariants::HOARDING, invariants::ENDED_BY_PASSWORD];
-    assert_finds(&at_site, |seed| drop(Site::of_seed(seed, RULES_10, Plan::of_team).run()));
+    assert_finds(&[invariants::ENDED_BY_PASSWORD], |seed| drop(Site::of_seed(seed, RULES_10, Plan::of_team).run()));
+}
+
+#[test]
+fn the_simulation_finds_a_job_that_hoards_a_seat() {
+    let simulate = |seed| drop(Site::of_seed(seed, NEWEST_RULES, Plan::of_team).with_hoarding_jobs().run());
+    assert_finds(&[invariants::HOARDING], simulate);
 }
 
 #[test]

@@ -121,6 +121,14 @@ impl Site {
         }
     }
 
+    /// Makes every job keep the seats that it has while it waits for another type.
+    pub(crate) fn with_hoarding_jobs(self) -> Site {
+        for job in &self.jobs {
+            job.path.always_say_next();
+        }
+        self
+    }
+
     /// Runs until all jobs have ended, and returns the trace.
     pub(crate) fn run(mut self) -> Vec<String> {
         while self.jobs.iter().any(|job| self.is_unfinished(job)) {
