@@ -38,14 +38,13 @@ STOP_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 LATE_SECONDS = 120
 """How much later the time in a response can be. The node steps to its system clock, which is a minute ahead."""
 
-NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us|running_ms)"
+NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us)"
 LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
 EXPECTED_DIFFERENCES = [
     (r"/api/v1/(usage/days|seats/.*/history).*", r".*\.states?", "the rest of the backup's day is unknown"),
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
     (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has passed"),
-    (r"/api/v1/cluster", r"\.(applied_seq|digest|rules)", "records were added: newer rules, and the restore"),
-    (r"/api/v1/cluster", r"\.last_removal", "it is only shown until an upgrade is finalized"),
+    (r"/api/v1/cluster", r"\.(applied_seq|digest)", "the restore has added records"),
     (r"/api/v1/cluster", r"\.restored_from", "it names the original cluster"),
     (r"/api/v1/cluster", r"\.former_members.*", "the nodes of the old cluster are no longer members"),
     (r"/api/v1/cluster", r"\.backups\.last(_good)?", "a backup does not contain the record of its own completion"),
@@ -154,17 +153,16 @@ def check(binary: Path) -> Verdict:
         fresh = fixture.home / "fresh.backup"
         save(fixture, fresh)
         served_rules = client.call(200, "GET", "/api/v1/cluster")["rules"]
+
+        # A restored cluster adopts the newest rules, so the original must have them too.
+        client.command(0, "cluster", "upgrade", "--finalize", "--yes")
+        client.check()
         names = placeholders(fixture)
         before = [
             comparable(question["path"], response, names)
             for question, response in zip(requests, fixture.responses(requests), strict=True)
         ]
         fixture.node.stop()
-
-        # A restored cluster adopts the newest rules, under which a seat's token has only one permission.
-        for question, answer in zip(requests, before, strict=True):
-            if (question["path"], question["as"]) == ("/api/v1/whoami", "ann's seat"):
-                answer["answer"]["rights"] = ["take_seats"]
 
         for file, rules in ((fresh, served_rules), (STORED_BACKUP, 5)):
             backup = verify_backup(fixture, file)
