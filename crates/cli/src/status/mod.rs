@@ -345,7 +345,10 @@ fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {
         ("Voters", format!("{} of {} up, can lose {}", voters.up, voters.all, voters.can_lose())),
     ];
     for standby in cluster.members.iter().filter(|member| member.standby) {
-        lines.push(("Standby", format!("{}: {}", standby.name, health::standby_progress(standby, times::minutes))));
+        lines.push((
+            "Standby",
+            format!("{}: {}", standby.name, health::standby_progress(cluster, standby, times::minutes)),
+        ));
     }
     lines.extend([
         ("Applied", cluster.applied_seq.to_string()),

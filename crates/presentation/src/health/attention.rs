@@ -17,6 +17,8 @@ pub(super) const MAX_LAG: u64 = 10_000;
 
 pub(super) const RENEW_CERTIFICATES: &str =
     "renew the expired certificates, because nodes reject them; see docs/operate/certificates.md";
+const REGAIN_MAJORITY_OR_TAKE_OVER: &str = "start the voters that are down, or repair the network between them; if their \
+    site is lost, follow \"Take over\" in docs/operate/site-loss.md";
 const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";
 
 /// Creates an item from a message, for a node that does not provide its items. The node decides the kind and severity.
@@ -197,7 +199,7 @@ fn step_without_majority(cluster: &Cluster) -> &'static str {
     if awaits_voter && voters.up * 2 > voters.all {
         return WAIT_FOR_TRANSFER;
     }
-    REGAIN_MAJORITY
+    if cluster.members.iter().any(|member| member.standby) { REGAIN_MAJORITY_OR_TAKE_OVER } else { REGAIN_MAJORITY }
 }
 
 fn step_for_member(member: &Member) -> &'static str {

@@ -7,13 +7,15 @@ use super::attention::{MAX_LAG, RENEW_CERTIFICATES, fact, with_expired_certifica
 use super::{Advice, Finding, has_leader, is_rejected, is_up, kinds, why_not_working};
 
 /// Describes a standby's state, such as `down since …, behind by 7 records`. `time` formats timestamps.
-pub fn standby_progress(member: &Member, time: impl Fn(Timestamp) -> String) -> String {
+pub fn standby_progress(cluster: &Cluster, member: &Member, time: impl Fn(Timestamp) -> String) -> String {
     let contact = match member.down_since {
         Some(since) => format!("down since {}", time(since)),
         None if is_up(member) => "up".to_owned(),
         None => "not responding".to_owned(),
     };
-    match member.behind_records {
+
+    // A node without a leader does not know what the cluster has written since.
+    match member.behind_records.filter(|_| has_leader(cluster)) {
         Some(records) => format!("{contact}, behind by {}", counted(records, "record")),
         None => contact,
     }
@@ -32,7 +34,7 @@ pub(super) fn findings(cluster: &Cluster, time: &impl Fn(Timestamp) -> String) -
 
 fn finding(cluster: &Cluster, member: &Member, time: &impl Fn(Timestamp) -> String) -> Option<Finding<'static>> {
     let text = if !is_up(member) || member.behind_records > Some(MAX_LAG) {
-        format!("standby {} is {}", member.name, standby_progress(member, time))
+        format!("standby {} is {}", member.name, standby_progress(cluster, member, time))
     } else if has_leader(cluster) {
         format!("standby {} is not current: {}", member.name, why_not_working(member)?)
     } else {
@@ -81,6 +83,17 @@ mod tests {
 
             assert_eq!(problems(&cluster, |time| time.to_string()), [""; 0]);
             assert_eq!(problems(&with(learner, false), |time| time.to_string()).len(), 1);
+        }
+    }
+
+    #[test]
+    fn without_a_leader_the_lag_is_unknown_and_the_takeover_is_named() {
+        for standby in [true, false] {
+            let cluster = Cluster { leader: None, ..with(Member { behind_records: Some(0), ..member(2) }, standby) };
+            assert_eq!(standby_progress(&cluster, &cluster.members[1], |time| time.to_string()), "up");
+
+            let items = attention(&cluster, |time| time.to_string());
+            assert_eq!(items[0].next_step.contains("\"Take over\""), standby, "{items:?}");
         }
     }
 
