@@ -78,3 +78,15 @@ fn a_rescued_standby_is_a_voter() {
     cluster.nodes[1].wait_for_log("this node is a voter");
     cluster.run_at(&cluster.nodes[1], "status").succeeds().prints("1 of 1 up").does_not_print("Standby");
 }
+
+#[test]
+fn a_node_that_has_never_caught_up_cannot_be_rescued() {
+    let cluster = Cluster::start(1);
+    let node = cluster.new_node("n2");
+    let ticket = cluster.path("n2.ticket");
+    cluster.ticket(&ticket);
+    cluster.join_with(&ticket, &node).succeeds();
+
+    let rescue = cluster.command("cluster rescue --yes --operator-dir operator --data-dir").arg(&node.data).run();
+    rescue.exits(2).prints_to_stderr("this node has no records yet");
+}

@@ -82,13 +82,7 @@ impl ServerCommand for Rescue {
         give_to_owner_of(&self.data_dir, &self.data_dir)?;
         let survivor = survivor?;
         let state = survivor.state;
-
-        // The ids differ if an earlier restore or rescue has written node.toml, but its first command has not run yet.
-        if state.cluster_id != file.cluster {
-            return Err(Failure::usage(
-                "this node was restored and has not started yet: start it instead of rescuing it",
-            ));
-        }
+        check_has_started(&state, &file)?;
 
         // `cluster update` changes the membership but not node.toml, so the membership has the current addresses.
         if let Some((_, own)) = survivor.members.iter().find(|(id, _)| *id == file.node) {
@@ -152,6 +146,19 @@ impl ServerCommand for Rescue {
         context.out.say("now start this node again; then add new nodes with `quartermaster cluster prepare HOST…` and empty data directories");
         Ok(())
     }
+}
+
+/// Fails unless the node has records of its own cluster.
+fn check_has_started(state: &State, file: &NodeFile) -> Result<(), Failure> {
+    if state.cluster_id.is_empty() {
+        return Err(Failure::usage("this node has no records yet").hint("rescue another node, or restore a backup"));
+    }
+
+    // The ids differ if an earlier restore or rescue has written node.toml, but its first command has not run yet.
+    if state.cluster_id != file.cluster {
+        return Err(Failure::usage("this node was restored and has not started yet: start it instead of rescuing it"));
+    }
+    Ok(())
 }
 
 /// Fails if the node has stopped because of another rescue. Agents would leave that cluster for this one, with older data.
