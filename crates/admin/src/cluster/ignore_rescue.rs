@@ -18,7 +18,8 @@ use crate::{Context, Failure, ServerCommand};
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster cluster ignore-rescue 7a2f7c7d-6e9b-404b-80b6-545194180c8e --data-dir /var/lib/quartermaster
+  quartermaster cluster ignore-rescue 7a2f7c7d-6e9b-404b-80b6-545194180c8e \\
+      --data-dir /var/lib/quartermaster
 
 Stop the rescued cluster first, and then run this on each node of the old one, whether it is running
 or has stopped.";
