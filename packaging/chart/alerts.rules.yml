@@ -950,6 +950,7 @@ groups:
           runbook_text: |
             A certificate expires within 14 days, and is in the last quarter of its life.
             [Renew](../operate/certificates.md#certificates) it, or have its own CA renew a `tls_cert`. No restart is needed.
+            If `status` says that the cluster's CA ends too, create [a new CA](../operate/certificates.md#a-new-ca) instead.
             On Kubernetes, [update the Secret](../operate/kubernetes-maintenance.md#scale-repair-and-renew).
       - alert: TokenExpiresSoon
         expr: min by (job, cluster, namespace, service, token) (quartermaster_token_expiry_timestamp_seconds and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) - time() < 30 * 86400

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use chrono::Datelike as _;
+use quartermaster_system::identity::{PreparedNode, Ticket};
 use quartermaster_testkit::{Signal, require, wait_for, wait_for_text};
 
 use crate::harness::Cluster;
@@ -85,7 +86,7 @@ fn an_expired_certificate_does_not_replace_a_valid_one() {
 
     let cluster = Cluster::start(3);
     wait_for_status(&cluster, &["3 of 3 up, can lose 1"]);
-    let line = "cluster cert --operator-dir operator --node 3 --out-dir expired --host 127.0.0.1";
+    let line = "cluster cert --operator-dir operator --node 3 --out-dir expired --host 127.0.0.1 --valid-for 825d";
     cluster.anonymous(line).clock_offset("-900d").run().succeeds();
     copy_to_identity(&cluster, 2, &cluster.path("expired"));
     cluster.nodes[2].signal(Signal::HUP);
@@ -94,12 +95,124 @@ fn an_expired_certificate_does_not_replace_a_valid_one() {
 }
 
 #[test]
+fn a_restarted_node_names_expired_certificates() {
+    require!(Faketime);
+
+    let mut cluster = Cluster::start(2);
+    let issue = |cluster: &Cluster, index: usize, lifetime: &str| {
+        let line = format!("cluster cert --operator-dir operator --data-dir n{} --valid-for {lifetime}", index + 1);
+        cluster.anonymous(&line).run().succeeds();
+    };
+    let status = |cluster: &Cluster, expected: &str, unexpected: &str| {
+        let text = wait_for(expected, || {
+            let text = cluster.run_at(&cluster.nodes[0], "status --timeout 2s").text();
+            if text.contains(expected) { Ok(text) } else { Err(text) }
+        });
+        assert!(!text.contains(unexpected), "{text}");
+    };
+    let restart = |cluster: &mut Cluster, count: usize| {
+        cluster.kill_all();
+        for node in &mut cluster.nodes[..count] {
+            node.days_ahead = 20;
+            node.start();
+        }
+    };
+
+    // Cluster time has never reached the expiry. The node has also forgotten all that its peer has reported.
+    issue(&cluster, 0, "10d");
+    restart(&mut cluster, 2);
+    status(&cluster, ", and the certificates of n1 have expired", "network");
+
+    issue(&cluster, 0, "max");
+    issue(&cluster, 1, "10d");
+    restart(&mut cluster, 2);
+    status(&cluster, ", and the certificates of n2 have expired", "network");
+
+    issue(&cluster, 1, "max");
+    restart(&mut cluster, 1);
+    status(&cluster, "repair its network", "certificates");
+    restart(&mut cluster, 2);
+    status(&cluster, "2 of 2 up", "certificates");
+}
+
+/// Returns the days from the first second of a certificate until after its last one, and that last second.
+fn lifetime(pem: &str) -> (i64, i64) {
+    let (_, pem) = x509_parser::pem::parse_x509_pem(pem.as_bytes()).expect("PEM");
+    let dates = pem.parse_x509().expect("a certificate").validity().clone();
+    ((dates.not_after.timestamp() + 1 - dates.not_before.timestamp()) / 86_400, dates.not_after.timestamp())
+}
+
+#[test]
+fn every_command_keeps_the_lifetime_that_the_site_has_chosen() {
+    let cluster = Cluster::start(1);
+    let of_file = |name: &str| lifetime(&fs::read_to_string(cluster.path(name)).expect("a certificate"));
+    let of_ticket = |ticket: Ticket| lifetime(&ticket.identity.node.certificate);
+    let renew = |flags: &str| {
+        cluster.anonymous(&format!("cluster cert --node 1 --out-dir certs {flags}")).run().succeeds();
+        assert_eq!(of_file("certs/node.pem"), of_file("certs/api.pem"));
+        of_file("certs/node.pem")
+    };
+    let (_, ca_end) = of_file("operator/ca.pem");
+    assert_eq!(of_file("n1/identity/node.pem").1, ca_end);
+    assert_eq!(renew("--operator-dir operator").1, ca_end);
+
+    assert_eq!(renew("--operator-dir operator --valid-for 825d").0, 825);
+    assert_eq!(renew("--operator-dir operator").0, 825);
+    cluster.ticket(&cluster.path("ticket"));
+    assert_eq!(of_ticket(Ticket::read(&cluster.path("ticket")).expect("a ticket")).0, 825);
+    cluster.run("cluster prepare n9.example").succeeds();
+    assert_eq!(of_ticket(PreparedNode::read(&cluster.path("nodes/n9.node")).expect("a file").ticket).0, 825);
+
+    cluster.run("backup save saved").succeeds();
+    let restored = cluster.new_node("restored");
+    cluster
+        .anonymous(&format!("cluster restore saved --operator-dir operator {}", restored.setup_flags()))
+        .run()
+        .succeeds();
+    assert_eq!(of_file("restored/identity/api.pem").0, 825);
+
+    cluster.anonymous("cluster cert --operator-dir operator --new-ca operator-2").run().succeeds();
+    assert_eq!(renew("--operator-dir operator-2").0, 825);
+    renew("--operator-dir operator --valid-for max");
+    assert_eq!(renew("--operator-dir operator").1, ca_end);
+
+    for lifetime in ["1d", "825", "2y"] {
+        let line = format!("cluster prepare n1.example --operator-dir other --valid-for {lifetime}");
+        cluster.anonymous(&line).run().exits(2).prints_to_stderr("at least 3d, such as 825d, or max");
+    }
+    cluster.anonymous("cluster prepare n1.example --operator-dir other --valid-for 90d").run().succeeds();
+    assert_eq!(renew("--operator-dir other").0, 90);
+}
+
+#[test]
+fn a_ca_that_ends_is_replaced_and_not_renewed() {
+    require!(Faketime);
+
+    // The nodes get certificates from a CA that was created almost twenty years ago.
+    let mut cluster = Cluster::start(1);
+    cluster.anonymous("cluster cert --operator-dir operator --new-ca old").clock_offset("-7290d").run().succeeds();
+    cluster.anonymous("cluster cert --operator-dir old --data-dir n1").run().succeeds();
+    cluster.restart(0);
+    wait_for_status(&cluster, &["the cluster's CA expires in", "--new-ca"]);
+    cluster.run("status").succeeds().does_not_print("the certificates of n1");
+    cluster.nodes[0].wait_for_log("the cluster's CA expires soon");
+    assert!(!cluster.nodes[0].log_text().contains("renew it"));
+
+    let later = |line: &str| cluster.anonymous(line).clock_offset("+11d").run();
+    later("cluster cert --operator-dir old --node 1 --out-dir late")
+        .fails()
+        .prints_to_stderr("the cluster's CA expired on");
+    later("cluster cert --operator-dir old --new-ca new").succeeds();
+    later("cluster cert --operator-dir new --node 1 --out-dir late").succeeds();
+}
+
+#[test]
 fn prepare_suggests_another_operator_directory_only_if_there_is_no_cluster_to_ask() {
     require!(Faketime);
 
     let cluster = Cluster::encrypted();
     let prepare = "cluster prepare n1.example --ca operator/ca.pem";
-    let expired = cluster.command(prepare).clock_offset("+900d").run();
+    let expired = cluster.command(prepare).clock_offset("+7400d").run();
     expired.exits(3).prints_to_stderr("quartermaster cluster cert").does_not_print("another --operator-dir");
 
     let anonymous = cluster.anonymous(prepare).env("QUARTERMASTER_ADDR", cluster.nodes[0].url()).run();

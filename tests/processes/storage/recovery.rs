@@ -164,7 +164,8 @@ fn a_node_signs_nothing_until_its_expired_certificate_is_renewed() {
     let mut cluster = with_folder();
     let commands = ["backup save backups/file", "report make --out backups/file", "journal checkpoint"];
     let renew = |cluster: &mut Cluster, when| {
-        cluster.anonymous("cluster cert --operator-dir operator --data-dir n1").clock_offset(when).run().succeeds();
+        let line = "cluster cert --operator-dir operator --data-dir n1 --valid-for 825d";
+        cluster.anonymous(line).clock_offset(when).run().succeeds();
         restart_days_ahead(cluster, 0);
     };
     renew(&mut cluster, "-900d");

@@ -4,12 +4,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use quartermaster_client::types::Timestamp;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::setup::{IssuedHosts, NodeRef, api_host, certify, is_authority_of};
 use quartermaster_system::identity::{ClusterCa, NodeIdentity};
 use serde_json::json;
 
 use super::hosts;
+use super::lifetime::Lifetime;
 use crate::exit::failure;
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, ServerCommand};
@@ -43,18 +45,20 @@ pub(crate) struct Cert {
     /// Host name or address to drop from the API certificate, which otherwise keeps all of its names
     #[arg(long = "remove-host", value_name = "HOST", value_delimiter = ',', conflicts_with_all = ["new_ca", "forget_old_ca"])]
     removed_hosts: Vec<String>,
+    #[command(flatten)]
+    lifetime: Lifetime,
     /// Create a new CA in this directory instead of issuing certificates; its ca.pem also contains the old CA
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["data_dir", "node", "forget_old_ca"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["data_dir", "node", "forget_old_ca", "valid_for"])]
     new_ca: Option<PathBuf>,
     /// Remove the old CAs from ca.pem in --operator-dir, instead of issuing certificates
-    #[arg(long, conflicts_with_all = ["data_dir", "node"])]
+    #[arg(long, conflicts_with_all = ["data_dir", "node", "valid_for"])]
     forget_old_ca: bool,
 }
 
 impl ServerCommand for Cert {
     /// Writes the certificates, or the authority.
     async fn run(self, context: &Context) -> Result<(), Failure> {
-        let mut authority = ClusterCa::load(&self.operator_dir)?;
+        let mut authority = self.lifetime.load(&self.operator_dir)?;
         if let Some(dir) = &self.new_ca {
             let issued = IssuedHosts::load(&self.operator_dir, &authority).map_err(failure)?;
             authority.successor()?.write(dir)?;
@@ -104,9 +108,16 @@ impl ServerCommand for Cert {
         hosts::record(&self.operator_dir, &authority, node_ref, &hosts);
 
         let expires = quartermaster_system::identity::expires(&identity.api.certificate)?;
-        let output = json!({ "node": node, "dir": dir, "hosts": hosts, "expires_timestamp_seconds": expires });
-        const FIELDS: [Field; 3] =
-            [("Node", "/node", Kind::Plain), ("Certificates", "/dir", Kind::Plain), ("Hosts", "/hosts", Kind::Plain)];
+        let output = json!({
+            "node": node, "dir": dir, "hosts": hosts, "expires_timestamp_seconds": expires,
+            "expires": Timestamp::from_millis(expires.unsigned_abs() * 1_000),
+        });
+        const FIELDS: [Field; 4] = [
+            ("Node", "/node", Kind::Plain),
+            ("Certificates", "/dir", Kind::Plain),
+            ("Hosts", "/hosts", Kind::Plain),
+            ("Expires", "/expires", Kind::Time),
+        ];
         context.out.one(&output, &FIELDS)?;
         context.out.say("no restart is needed: the node loads new certificates within seconds");
         Ok(())

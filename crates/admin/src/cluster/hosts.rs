@@ -52,6 +52,8 @@ pub(super) fn warn_of_unknown(node: &str) {
 /// Records the names of a new certificate. A failure is only a warning, because the directory may be read-only.
 pub(super) fn record(operator_dir: &Path, authority: &ClusterCa, node: NodeRef<'_>, hosts: &[String]) {
     if let Err(error) = IssuedHosts::record(operator_dir, authority, node, hosts) {
-        print::say(&format!("warning: the host names were not recorded for the next renewal: {error}"));
+        print::say(&format!(
+            "warning: the host names and the lifetime were not recorded for the next renewal: {error}"
+        ));
     }
 }

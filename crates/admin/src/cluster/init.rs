@@ -9,6 +9,7 @@ use quartermaster_server::setup::{EmptyDir, NewCluster, certificate_hosts, hash_
 use quartermaster_system::identity::ClusterCa;
 use serde_json::json;
 
+use super::lifetime::Lifetime;
 use super::next_step::NewNode;
 use crate::exit::failure;
 use crate::print::{Field, Kind};
@@ -57,6 +58,8 @@ pub(crate) struct Init {
     /// Host name or address for the API certificate, in addition to loopback; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
+    #[command(flatten)]
+    lifetime: Lifetime,
 }
 
 impl ServerCommand for Init {
@@ -87,7 +90,7 @@ impl ServerCommand for Init {
                 .hint("to replace a node that lost its disk, run `quartermaster cluster prepare --replace HOST`; for a separate cluster, choose a new directory"));
         }
 
-        let authority = new_authority().map_err(failure)?;
+        let authority = self.lifetime.apply(new_authority().map_err(failure)?);
         let file = dir.fill(NodeFile::INIT_BEGUN, &authority.key_hash(), failure, || {
             cluster.write(&authority, password).map_err(failure)
         })?;

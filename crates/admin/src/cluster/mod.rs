@@ -5,6 +5,7 @@ mod hosts;
 pub(crate) mod ignore_rescue;
 pub(crate) mod init;
 mod latest_backup;
+mod lifetime;
 mod lookup;
 mod next_step;
 pub(crate) mod prepare;

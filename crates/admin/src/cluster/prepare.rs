@@ -25,6 +25,7 @@ use quartermaster_server::setup::{
 use quartermaster_system::identity::{Bootstrap, ClusterCa, PreparedNode, Secret, Ticket, TicketMember, wall_clock};
 use serde_json::{Value, json};
 
+use super::lifetime::Lifetime;
 use super::next_step::{install_prepared, serve_prepared};
 use super::{hosts, lookup, replace, ticket};
 use crate::exit::failure;
@@ -84,6 +85,8 @@ pub(crate) struct Prepare {
     /// Host name to drop from the API certificates, which otherwise keep all of their names
     #[arg(long = "remove-host", value_name = "HOST", value_delimiter = ',')]
     removed_hosts: Vec<String>,
+    #[command(flatten)]
+    lifetime: Lifetime,
     /// Port on which the nodes serve the API [default: 8089]
     #[arg(long, value_name = "PORT")]
     api_port: Option<u16>,
@@ -195,7 +198,7 @@ impl Prepare {
 
         let cluster = uuid::Uuid::new_v4().to_string();
         let secret = Secret::new(random_hex(SECRET_BYTES).map_err(failure)?);
-        let authority = ClusterCa::create(&cluster)?;
+        let authority = self.lifetime.apply(ClusterCa::create(&cluster)?);
 
         // The first node takes `bootstrap` and creates the cluster. The others join it.
         let mut written = Vec::new();
@@ -246,7 +249,7 @@ impl Prepare {
         context: &Context,
         wanted: Vec<TicketMember>,
     ) -> Result<Vec<WrittenFile>, Failure> {
-        let mut authority = ClusterCa::load(&self.operator_dir)?;
+        let mut authority = self.lifetime.load(&self.operator_dir)?;
         let client = context.client.connect()?;
         let cluster = status::cluster(&client).await.map_err(|failure| self.explain_existing_ca(failure))?;
 

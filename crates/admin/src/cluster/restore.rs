@@ -21,6 +21,7 @@ use quartermaster_system::room::Keep;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
+use super::lifetime::Lifetime;
 use super::next_step::NewNode;
 use super::{hosts, latest_backup};
 use crate::exit::failure;
@@ -60,6 +61,8 @@ pub(crate) struct Restore {
     /// Host name or address to add to those of the node's previous API certificate; may be given several times [default: the host of --api]
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
+    #[command(flatten)]
+    lifetime: Lifetime,
     /// Revoke all tokens and logins; otherwise those that were revoked after the backup become valid again
     #[arg(long)]
     end_tokens: bool,
@@ -84,7 +87,7 @@ impl ServerCommand for Restore {
         check_name("--node-name", &self.node_name).map_err(failure)?;
         check_peer(&self.peer).map_err(failure)?;
         let hosts = certificate_hosts(self.hosts.clone(), &self.api).map_err(failure)?;
-        let authority = ClusterCa::load(&self.operator_dir)?;
+        let authority = self.lifetime.load(&self.operator_dir)?;
         // A backup from before the CA was replaced is verified with the old CA, given with --ca.
         let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
 

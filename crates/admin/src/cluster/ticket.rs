@@ -21,6 +21,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::hosts;
+use super::lifetime::Lifetime;
 use super::next_step::NewNode;
 use crate::exit::failure;
 use crate::print::{self, Field, Kind};
@@ -46,12 +47,14 @@ pub(crate) struct TicketArgs {
     /// Host name or address for the API certificate, in addition to loopback; may be given several times
     #[arg(long = "host", value_name = "HOST", value_delimiter = ',')]
     hosts: Vec<String>,
+    #[command(flatten)]
+    lifetime: Lifetime,
 }
 
 impl ServerCommand for TicketArgs {
     /// Gets a new node id from the cluster, and creates its certificates.
     async fn run(self, context: &Context) -> Result<(), Failure> {
-        let authority = ClusterCa::load(&self.operator_dir)?;
+        let authority = self.lifetime.load(&self.operator_dir)?;
         let hosts = with_loopback(self.hosts);
         new_credential::check_writable(&self.out)?;
         let client = context.client.connect()?;

@@ -16,7 +16,7 @@ use quartermaster_client::types::{
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Advice, Digest, Fact, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, failed_backup, has_leader, kinds, problems,
+    self, Advice, Digest, Fact, MAX_PER_KIND, Row, Voters, failed_backup, has_leader, kinds, problems,
 };
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
@@ -126,7 +126,8 @@ pub(super) fn check_health(cluster: &Cluster) -> Result<(), Failure> {
     // sees all others as down, although they may be serving.
     let voters = Voters::of(cluster);
     let lacks_majority = voters.up * 2 <= voters.all && !has_leader(cluster) && !cluster.removed;
-    let hint = if lacks_majority { REGAIN_MAJORITY } else { "see quartermaster cluster members" };
+    let hint =
+        if lacks_majority { health::step_without_majority(cluster) } else { "see quartermaster cluster members" };
     Err(Failure::unhealthy(problem).hint(hint))
 }
 

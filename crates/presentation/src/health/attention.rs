@@ -15,8 +15,7 @@ use super::{
 /// always in flight.
 pub(super) const MAX_LAG: u64 = 10_000;
 
-pub(super) const RENEW_CERTIFICATES: &str =
-    "renew the expired certificates, because nodes reject them; see docs/operate/certificates.md";
+pub(super) const RENEW_CERTIFICATES: &str = "if the clocks are right, renew the expired certificates, because nodes reject them; see docs/operate/certificates.md";
 const REGAIN_MAJORITY_OR_TAKE_OVER: &str = "start the voters that are down, or repair the network between them; if their \
     site is lost, follow \"Take over\" in docs/operate/site-loss.md";
 const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";
@@ -54,9 +53,10 @@ pub fn findings<'a>(
     let members = &cluster.members;
     for member in members {
         all.extend(disk::findings(member, cluster.time));
-        all.extend(certificates::ending(member, cluster.time));
+        all.extend(certificates::ending(cluster, member));
         all.extend(certificates::tls_cert_ending(member, cluster.time));
     }
+    all.extend(certificates::ca_ending(cluster));
     all.extend(members.iter().filter_map(certificates::unusable));
     all.extend(members.iter().filter_map(|member| certificates::distrusted(cluster, member)));
     all.extend(certificates::different_cas(cluster));
@@ -116,7 +116,7 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
         }
 
         let name = &member.name;
-        let (cause, step) = match with_expired_certificates(cluster, member) {
+        let (cause, step) = match certificates::with_expired(cluster, member) {
             Some(expired) => (format!(", and the certificates of {} have expired", expired.name), RENEW_CERTIFICATES),
             None => (String::new(), START),
         };
@@ -137,7 +137,8 @@ fn errors<'a>(cluster: &'a Cluster, time: impl Fn(Timestamp) -> String + Clone +
         if let Some(text) = upgrade::awaits_rules(cluster, member) {
             all.push(error(kinds::NODE_NOT_WORKING, name, upgrade::UPGRADE_ALL, || text));
         } else if !only_lacks_quorum && let Some(text) = why_not_working(member) {
-            all.push(error(kinds::NODE_NOT_WORKING, name, step_for_member(member), || text));
+            let step = if cause.is_empty() { step_for_member(member) } else { step };
+            all.push(error(kinds::NODE_NOT_WORKING, name, step, || text));
         }
 
         match member.applied_seq.map(|seq| applied - seq) {
@@ -182,14 +183,9 @@ fn two_clusters(cluster: &Cluster) -> Option<Finding<'_>> {
     }))
 }
 
-/// Returns the member or the responding node, if its expired certificates keep the two from connecting.
-pub(super) fn with_expired_certificates<'a>(cluster: &'a Cluster, member: &'a Member) -> Option<&'a Member> {
-    let own = cluster.members.iter().find(|own| own.id == cluster.node);
-    std::iter::once(member).chain(own).find(|one| certificates::have_expired(one, cluster.time))
-}
-
-fn step_without_majority(cluster: &Cluster) -> &'static str {
-    if cluster.members.iter().any(|member| certificates::have_expired(member, cluster.time)) {
+/// Returns the next step for a cluster that has no majority.
+pub fn step_without_majority(cluster: &Cluster) -> &'static str {
+    if cluster.members.iter().any(|member| certificates::have_expired(member, certificates::now(cluster))) {
         return RENEW_CERTIFICATES;
     }
 

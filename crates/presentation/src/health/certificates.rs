@@ -9,9 +9,35 @@ use super::attention::fact;
 use super::{Advice, Fact, Finding, kinds, quoted};
 
 /// Certificates are listed this many days before they expire.
-const WARNING_DAYS: u64 = 30;
+pub const CERTIFICATE_WARNING_DAYS: u64 = 30;
+/// The CA is listed this many days before it expires, because a new one must reach every client, and vendors may have to
+/// reissue their licenses for it.
+pub const CA_WARNING_DAYS: u64 = 365;
 /// A `tls_cert` is listed at most this many days before it expires.
 const TLS_CERT_WARNING_DAYS: u64 = 14;
+
+/// The next step for a CA that ends.
+pub const REPLACE_CA: &str = "no certificate outlasts it, so a renewal does not help; move the nodes and all clients to a \
+    new one, as in \"A new CA\" in docs/operate/certificates.md";
+
+fn responding_node(cluster: &Cluster) -> Option<&Member> {
+    cluster.members.iter().find(|member| member.id == cluster.node)
+}
+
+/// Returns the time by which the nodes judge certificates.
+///
+/// That is the time of their own clocks. Cluster time follows those only while there is a majority, so it stays in the past
+/// on a node that was restarted after its certificates expired.
+pub(super) fn now(cluster: &Cluster) -> Timestamp {
+    let is_stalled = cluster.leader.is_none() || cluster.quorum_lost_ms.is_some();
+    let ahead_ms = responding_node(cluster).and_then(|own| own.clock_ahead_ms).filter(|_| is_stalled).unwrap_or(0);
+    Timestamp::from_millis(cluster.time.millis().saturating_add(ahead_ms.max(0).unsigned_abs()))
+}
+
+/// Returns the member or the responding node, if its expired certificates keep the two from connecting.
+pub(super) fn with_expired<'a>(cluster: &'a Cluster, member: &'a Member) -> Option<&'a Member> {
+    std::iter::once(member).chain(responding_node(cluster)).find(|one| have_expired(one, now(cluster)))
+}
 
 /// Returns true if the member's certificates have expired, or if the member itself no longer trusts their CA.
 pub(super) fn are_dead(member: &Member, now: Timestamp) -> bool {
@@ -47,11 +73,32 @@ pub(super) fn distrusted<'a>(cluster: &'a Cluster, member: &'a Member) -> Option
     }))
 }
 
-/// Returns a warning if a member's certificates expire soon or have expired.
-pub(super) fn ending(member: &Member, now: Timestamp) -> Option<Finding<'_>> {
+/// Returns the whole days until `end`, or `None` if it has passed.
+fn days_until(end: Timestamp, cluster: &Cluster) -> Option<u64> {
+    end.millis().checked_sub(now(cluster).millis()).map(|ms| ms / DAY_MS)
+}
+
+/// Returns a warning if the CA expires within a year, or has expired.
+pub(super) fn ca_ending(cluster: &Cluster) -> Option<Finding<'_>> {
+    let end = responding_node(cluster)?.ca_end?;
+    let days = days_until(end, cluster);
+    if days >= Some(CA_WARNING_DAYS) {
+        return None;
+    }
+
+    Some(fact(kinds::CA_ENDING).due(end).worded(move || {
+        let when = days.map_or_else(|| "has expired".to_owned(), |days| format!("expires in {days}d"));
+        let command = "cluster cert --operator-dir operator --new-ca operator-2";
+        (format!("the cluster's CA {when}"), Advice::new(REPLACE_CA, command))
+    }))
+}
+
+/// Returns a warning if a member's certificates expire soon or have expired, unless they end with the CA.
+pub(super) fn ending<'a>(cluster: &Cluster, member: &'a Member) -> Option<Finding<'a>> {
     let end = member.certificates_end?;
-    let days = end.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
-    if days >= Some(WARNING_DAYS) {
+    let days = days_until(end, cluster);
+    let ca_end = responding_node(cluster).and_then(|own| own.ca_end);
+    if days >= Some(CERTIFICATE_WARNING_DAYS) || ca_end.is_some_and(|ca_end| ca_end.millis() <= end.millis()) {
         return None;
     }
 
@@ -61,7 +108,8 @@ pub(super) fn ending(member: &Member, now: Timestamp) -> Option<Finding<'_>> {
         let when = days.map_or_else(|| "have expired".to_owned(), |days| format!("expire in {days}d"));
         let folder = super::option("--out-dir", &format!("{name}.certs"));
         let command = format!("cluster cert --operator-dir operator --node {id} {folder} --host {}", quoted(&host));
-        let step = "renew them, passing --host for each name that clients use";
+        let step = "renew them, passing --host for each name that clients use. Once is enough, because new certificates \
+            last as long as the CA, unless your site has set --valid-for";
         (format!("the certificates of {name} {when}"), Advice::new(step, &command))
     }))
 }
@@ -120,16 +168,50 @@ mod tests {
         Timestamp::from_millis(number * DAY_MS)
     }
 
+    /// Returns a cluster with a leader at `today`, whose only node has certificates and a CA that end on the given days.
+    fn cluster(today: u64, end: u64, ca_end: u64) -> Cluster {
+        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
+        let (certificates_end, ca_end) = (Some(day(end)), Some(day(ca_end)));
+        let members = vec![Member { id: 2, name, api, certificates_end, ca_end, ..Member::default() }];
+        Cluster { node: 2, leader: Some(2), time: day(today), members, ..Cluster::default() }
+    }
+
+    fn warnings(cluster: &Cluster) -> Vec<String> {
+        let findings = ca_ending(cluster).into_iter().chain(ending(cluster, &cluster.members[0]));
+        findings.map(|finding| finding.into_item().text).collect()
+    }
+
     #[test]
     fn certificates_that_end_soon_are_listed_with_the_command_that_renews_them() {
-        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
-        let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
-        let ending = |member, now| ending(member, now).map(Finding::into_item);
-        assert_eq!(ending(&member, day(69)), None);
-        let soon = ending(&member, day(91)).expect("an item");
-        assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
+        assert_eq!(warnings(&cluster(69, 100, 7_300)), [""; 0]);
+        assert_eq!(warnings(&cluster(102, 100, 7_300)), ["the certificates of n2 have expired"]);
+
+        let cluster = cluster(91, 100, 7_300);
+        let soon = ending(&cluster, &cluster.members[0]).expect("an item").into_item();
+        assert_eq!(soon.text, "the certificates of n2 expire in 9d");
         assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
-        assert!(ending(&member, day(102)).expect("an item").text.contains("have expired"));
+    }
+
+    #[test]
+    fn a_ca_is_listed_a_year_ahead_in_place_of_the_certificates_that_end_with_it() {
+        assert_eq!(warnings(&cluster(6_935, 7_300, 7_300)), [""; 0]);
+        assert_eq!(warnings(&cluster(6_936, 7_300, 7_300)), ["the cluster's CA expires in 364d"]);
+        assert_eq!(warnings(&cluster(7_290, 7_300, 7_300)), ["the cluster's CA expires in 10d"]);
+        assert_eq!(warnings(&cluster(7_301, 7_300, 7_300)), ["the cluster's CA has expired"]);
+        assert_eq!(
+            warnings(&cluster(7_000, 7_010, 7_300)),
+            ["the cluster's CA expires in 300d", "the certificates of n2 expire in 10d"]
+        );
+    }
+
+    #[test]
+    fn the_clock_of_a_node_counts_only_while_cluster_time_cannot_follow_it() {
+        let mut cluster = cluster(50, 100, 7_300);
+        cluster.members[0].clock_ahead_ms = Some(51 * DAY_MS.cast_signed());
+        assert_eq!(warnings(&cluster), [""; 0]);
+
+        cluster.leader = None;
+        assert_eq!(warnings(&cluster), ["the certificates of n2 have expired"]);
     }
 
     #[test]

@@ -283,9 +283,11 @@ kinds! {
         SHARED_MACHINE = Kind::new("shared_machine", WARNING,
             "So many voters share a machine that its failure would stop the cluster");
         CERTIFICATES_ENDING = Kind::new("certificates_ending", WARNING,
-            "A node's certificates expire within 30 days, or have expired")
+            "A node's certificates expire within 30 days, or have expired, and a renewal would prolong them")
             .alerts(&["CertificateExpiresSoon"])
             .when("only in the last 14 days");
+        CA_ENDING = Kind::new("ca_ending", WARNING,
+            "The cluster's CA expires within a year, or has expired, so the cluster needs [a new one](../operate/certificates.md#a-new-ca)");
         TLS_CERT_ENDING = Kind::new("tls_cert_ending", &[Severity::Error, Severity::Warn],
             "A node's `tls_cert` has expired, or is in both its last 14 days and the last quarter of its life")
             .alerts(&["CertificateExpiresSoon"]);

@@ -16,9 +16,9 @@ mod ranking;
 mod standby;
 mod upgrade;
 
-pub use attention::{attention, findings, item_of_message, problems, quoted};
+pub use attention::{attention, findings, item_of_message, problems, quoted, step_without_majority};
 pub use backups::Schedule;
-pub use certificates::distrusts;
+pub use certificates::{CA_WARNING_DAYS, CERTIFICATE_WARNING_DAYS, REPLACE_CA, distrusts};
 pub use command::{ACCEPT_EXPIRY, forget_command, option, with_name};
 pub use finding::{Advice, Fact, Finding, Visibility};
 pub use forecast::upcoming;
@@ -50,7 +50,7 @@ impl Voters {
         // A voter with invalid certificates keeps its open connections, but could not open the new ones that an
         // election or a restart needs.
         let mut working = working_voters(cluster);
-        working.retain(|member| !certificates::are_dead(member, cluster.time));
+        working.retain(|member| !certificates::are_dead(member, certificates::now(cluster)));
 
         // Two voters that cannot reach each other both work while the leader is up, but could not elect a new one
         // together. Drop the worst-connected voter until all that remain can reach each other.

@@ -3,7 +3,8 @@
 use quartermaster_types::api::{Cluster, Member, Timestamp};
 use quartermaster_types::quantity::counted;
 
-use super::attention::{MAX_LAG, RENEW_CERTIFICATES, fact, with_expired_certificates};
+use super::attention::{MAX_LAG, RENEW_CERTIFICATES, fact};
+use super::certificates::with_expired;
 use super::{Advice, Finding, has_leader, is_rejected, is_up, kinds, why_not_working};
 
 /// Describes a standby's state, such as `down since …, behind by 7 records`. `time` formats timestamps.
@@ -42,7 +43,7 @@ fn finding(cluster: &Cluster, member: &Member, time: &impl Fn(Timestamp) -> Stri
         return None;
     };
 
-    let step = match with_expired_certificates(cluster, member) {
+    let step = match with_expired(cluster, member) {
         Some(_) => RENEW_CERTIFICATES,
         None => "check the standby's log, disk and network; until it has caught up, a rescue from it would lose writes",
     };

@@ -422,6 +422,14 @@ pub(crate) fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq:
             Some(_) | None => None,
         };
 
+        // A peer whose certificate has expired cannot send a report that says so.
+        let mut report = if is_self { report::own(shared) } else { shared.peer_reports.current(id) };
+        if !shared.peer_reports.is_live(id)
+            && let Some(end) = shared.peers.expired_certificate(id)
+        {
+            report.certificates.end = end;
+        }
+
         MemberStatus {
             id,
             member: member.clone(),
@@ -436,7 +444,7 @@ pub(crate) fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq:
             },
             state_differs: shared.differs_from(id),
             unreachable_peers: last_report.as_ref().map_or_default(LastReport::unreachable_peers),
-            report: if is_self { report::own(shared) } else { shared.peer_reports.current(id) },
+            report,
             ..progress
         }
     };

@@ -39,7 +39,9 @@ impl Peer {
         let responds = responded_before && self.is_connected.load(Ordering::Relaxed);
         match &connected {
             Ok(_) => self.unblock(),
-            Err(LinkError::Slow(_) | LinkError::Io(_) | LinkError::Closed) if responds && !self.is_blocked() => {
+            Err(LinkError::Slow(_) | LinkError::Io(_) | LinkError::CertificateExpired(_) | LinkError::Closed)
+                if responds && !self.is_blocked() =>
+            {
                 self.failed_entry_connections.fetch_add(1, Ordering::Relaxed);
                 if self.is_blocked() {
                     tracing::warn!(node = self.node, "cannot send log entries to a peer that responds; check the MTU");

@@ -187,6 +187,8 @@ pub(crate) struct Peer {
     count: Arc<ByteCounters>,
     failures: AtomicU64,
     round_trip_us: AtomicU64,
+    /// The end of the expired certificate that the peer has presented, in Unix seconds; 0 once a connection succeeds.
+    certificate_expired: AtomicU64,
     /// True if the peer rejected the last connection because this node is not a member.
     says_removed: AtomicBool,
 }
@@ -248,6 +250,11 @@ impl Peers {
     #[must_use]
     pub fn local(&self) -> &LocalNode {
         &self.inner.local
+    }
+
+    /// Returns the end of a peer's certificate in Unix seconds, if this node has rejected it as expired.
+    pub(crate) fn expired_certificate(&self, node: u64) -> Option<u64> {
+        self.get(node).map(|peer| peer.certificate_expired.load(Ordering::Relaxed)).filter(|end| *end > 0)
     }
 
     /// Returns the runtime on which this client was created.
@@ -476,6 +483,7 @@ impl Peer {
             count: Arc::default(),
             failures: AtomicU64::new(0),
             round_trip_us: AtomicU64::new(0),
+            certificate_expired: AtomicU64::new(0),
             says_removed: AtomicBool::new(false),
         }
     }
@@ -494,8 +502,11 @@ impl Peer {
         let connected = self.open(local, &addresses, purpose).await;
         let removed = matches!(connected, Err(LinkError::Rejected(Rejection::NoMember)));
         self.says_removed.store(removed, Ordering::Relaxed);
-        if let Err(LinkError::Rejected(Rejection::Rescued(notice))) = &connected {
-            self.rescues.receive(self.node, notice);
+        match &connected {
+            Ok(_) => self.certificate_expired.store(0, Ordering::Relaxed),
+            Err(LinkError::CertificateExpired(end)) => self.certificate_expired.store(*end, Ordering::Relaxed),
+            Err(LinkError::Rejected(Rejection::Rescued(notice))) => self.rescues.receive(self.node, notice),
+            Err(_) => {}
         }
 
         match &connected {

@@ -118,6 +118,9 @@ async fn reach(
 
 /// Combines the errors of all addresses. For a host name, the message says which addresses were tried.
 fn summarize(failures: Failures<LinkError>, is_name: bool) -> LinkError {
+    if let Some((_, expired)) = failures.0.iter().find(|(_, error)| matches!(error, LinkError::CertificateExpired(_))) {
+        return expired.clone();
+    }
     match failures.0.as_slice() {
         [(_, error)] if !is_name || matches!(error, LinkError::Rejected(_)) => error.clone(),
         _ => LinkError::Io(failures.to_string()),

@@ -39,6 +39,9 @@ pub(crate) enum LinkError {
     /// An operating system or TLS error.
     #[error("{0}")]
     Io(String),
+    /// The peer's certificate ended at this Unix time, which has passed on this node's clock.
+    #[error("the peer's certificate has expired")]
+    CertificateExpired(u64),
     /// The peer sent something that is not part of this protocol.
     #[error("the peer sent a malformed message: {0}")]
     Malformed(#[from] Malformed),
@@ -79,7 +82,12 @@ pub(crate) enum LinkError {
 
 impl From<std::io::Error> for LinkError {
     fn from(error: std::io::Error) -> Self {
-        LinkError::Io(error.to_string())
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(rustls::CertificateError::ExpiredContext { not_after, .. })) => {
+                LinkError::CertificateExpired(not_after.as_secs())
+            }
+            _ => LinkError::Io(error.to_string()),
+        }
     }
 }
 

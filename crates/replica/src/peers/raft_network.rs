@@ -74,7 +74,9 @@ impl Endpoints {
     fn rpc_error(self, error: &LinkError, action: RPCTypes) -> RpcError {
         match error {
             LinkError::Slow(_) => RPCError::Timeout(self.timeout(action, STALL_TIMEOUT)),
-            LinkError::Closed | LinkError::Io(_) | LinkError::Unexpected => RPCError::Network(NetworkError::new(error)),
+            LinkError::Closed | LinkError::Io(_) | LinkError::CertificateExpired(_) | LinkError::Unexpected => {
+                RPCError::Network(NetworkError::new(error))
+            }
             LinkError::Malformed(_)
             | LinkError::TooLong(_)
             | LinkError::Rejected(_)

@@ -173,6 +173,9 @@ pub struct SnapshotTransfer {
 pub struct CertificateStatus {
     /// The earliest expiry of the certificates from the cluster's CA, in Unix seconds; 0 if unknown.
     pub end: u64,
+    /// The expiry of the CA that issued them, in Unix seconds. Peers have the same CA, so it is not sent to them.
+    #[serde(skip)]
+    pub authority_end: Option<u64>,
     /// The site id (the hash of the public key) of the CA that issued the certificates, if the node trusts that CA.
     pub site: Option<[u8; 32]>,
     /// The reason why the node could not work with its current files after a restart.

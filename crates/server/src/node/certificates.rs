@@ -12,12 +12,13 @@ use std::time::Duration;
 use ::metrics::gauge;
 use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::{Hash, sha256};
+use quartermaster_presentation::health::{CA_WARNING_DAYS, CERTIFICATE_WARNING_DAYS, REPLACE_CA};
 use quartermaster_replica::peers::Security;
 use quartermaster_replica::{CertificateStatus, Validity, metrics, resume_panic};
 use quartermaster_system::durable;
 use quartermaster_system::identity::{
-    CurrentSigner, IdentityError, NodeIdentity, PreparedNode, Signer, days_left, expires, is_older_authority,
-    peer_client, peer_server, sites, wall_clock,
+    CurrentSigner, IdentityError, NodeIdentity, PreparedNode, Signer, expires, is_older_authority, peer_client,
+    peer_server, sites, wall_clock,
 };
 use quartermaster_types::text;
 
@@ -25,8 +26,6 @@ use super::NodeError;
 use crate::config::{NodeConfig, TlsFiles};
 use crate::http::tls::Tls;
 
-/// Warnings start this many days before a certificate expires.
-const WARN_DAYS: i64 = 30;
 /// Interval between warnings.
 const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 /// Interval between checks for changed files.
@@ -183,7 +182,8 @@ impl Certificates {
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 
         let (trusted_sites, tls_cert) = (sites(&identity.ca)?, self.custom_validity());
-        let status = CertificateStatus { end: earliest_expiry, site, error, trusted_sites, tls_cert };
+        let authority_end = self.signer.authority_end().map(i64::unsigned_abs);
+        let status = CertificateStatus { end: earliest_expiry, authority_end, site, error, trusted_sites, tls_cert };
         *self.status.lock() = status;
         Ok(())
     }
@@ -241,12 +241,21 @@ impl Certificates {
     }
 
     fn warn(&self) {
-        let api = api_files(&self.dir, self.custom_api.as_ref()).certificate;
-        let renewed_by = if self.custom_api.is_some() { "through the CA that issued it" } else { RENEW };
-        for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
-            if let Some(days) = ends_soon(&file) {
-                let file = file.display();
-                tracing::warn!(%file, days, node = self.node, "a certificate expires soon: renew it {renew}");
+        let CertificateStatus { end, authority_end, tls_cert, .. } = *self.status.lock();
+        let days_until = |end: u64| (end.cast_signed() - wall_clock().timestamp()).div_euclid(24 * 3_600);
+        let node = self.node;
+
+        if let Some(days) = authority_end.map(days_until).filter(|days| *days < CA_WARNING_DAYS.cast_signed()) {
+            tracing::warn!(days, node, "the cluster's CA expires soon: {REPLACE_CA}");
+        }
+
+        // A renewal cannot prolong certificates that end with their CA.
+        let renewable = Some(end).filter(|end| authority_end.is_none_or(|authority_end| *end < authority_end));
+        for (end, renew) in
+            [(renewable, RENEW), (tls_cert.map(|dates| dates.end), "through the CA that issued tls_cert")]
+        {
+            if let Some(days) = end.map(days_until).filter(|days| *days < CERTIFICATE_WARNING_DAYS.cast_signed()) {
+                tracing::warn!(days, node, "a certificate expires soon: renew it {renew}");
             }
         }
     }
@@ -289,12 +298,6 @@ fn copy_if_new(path: &Path, dir: &Path, node: u64) -> Result<(), ReloadError> {
 
     new.write(dir)?;
     Ok(durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE)?)
-}
-
-/// Returns the number of days until the certificate in `file` expires, if that is soon.
-fn ends_soon(file: &Path) -> Option<i64> {
-    let days = days_left(&text::read_pem(file).ok()?).ok()?;
-    (days < WARN_DAYS).then_some(days)
 }
 
 fn api_files(dir: &Path, custom: Option<&TlsFiles>) -> TlsFiles {

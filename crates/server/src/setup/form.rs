@@ -370,7 +370,7 @@ impl Plan {
     }
 
     fn authority(&self) -> Result<ClusterCa, SetupError> {
-        Ok(ClusterCa::load(&self.shared_dir.operator())?)
+        super::load_authority(&self.shared_dir.operator())
     }
 
     /// Returns a client for the other nodes that signs in as the administrator.

@@ -1,4 +1,5 @@
-//! `hosts.toml` in the operator directory: the host names in each node's API certificate.
+//! `hosts.toml` in the operator directory: the host names in each node's API certificate, and the lifetime that the site
+//! has chosen for all certificates.
 //!
 //! The certificates themselves are stored next to private keys, so operators tend to delete their copies. This record
 //! lets a later certificate keep the names that clients use.
@@ -9,14 +10,53 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
+use std::time::Duration;
 
 use quartermaster_system::identity::ClusterCa;
+use quartermaster_types::duration::{self, DAY_MS};
 use serde::{Deserialize, Serialize};
 
 use super::{SetupError, dirs};
 
 const FILE: &str = "hosts.toml";
-const HEADING: &str = "# The host names in the nodes' API certificates. New certificates keep these names.\n";
+const HEADING: &str = "# The lifetime of the nodes' certificates, and their host names. New certificates keep both.\n";
+/// A certificate is backdated by up to two days, so a shorter one could be over when it is issued.
+const MIN_VALID_FOR_MS: u64 = 3 * DAY_MS;
+
+/// The lifetime of new certificates: a duration, or `max` for that of their CA.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct ValidFor(pub Option<Duration>);
+
+impl TryFrom<String> for ValidFor {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<ValidFor, String> {
+        if text.trim().eq_ignore_ascii_case("max") {
+            return Ok(ValidFor(None));
+        }
+        match duration::parse(&text) {
+            Ok(span) if duration::millis(span) >= MIN_VALID_FOR_MS => Ok(ValidFor(Some(span))),
+            _ => Err(format!(
+                "expected a lifetime of at least {}, such as 825d, or max",
+                duration::format(MIN_VALID_FOR_MS)
+            )),
+        }
+    }
+}
+
+impl From<ValidFor> for String {
+    fn from(ValidFor(span): ValidFor) -> String {
+        span.map_or_else(|| "max".to_owned(), |span| duration::format(duration::millis(span)))
+    }
+}
+
+/// Loads the CA of an operator directory, for issuing certificates with the lifetime that the directory records.
+pub fn load_authority(operator_dir: &Path) -> Result<ClusterCa, SetupError> {
+    let authority = ClusterCa::load(operator_dir)?;
+    let ValidFor(valid_for) = IssuedHosts::load(operator_dir, &authority)?.valid_for;
+    Ok(authority.with_valid_for(valid_for))
+}
 
 /// Identifies a node by whatever is known when its certificate is issued. A node that has been invited to join has an
 /// id but no name yet, and one that replaces a lost node has a name but no id yet.
@@ -37,6 +77,8 @@ impl<'a> NodeRef<'a> {
 pub struct IssuedHosts {
     /// The cluster id in the CA's name.
     cluster: String,
+    #[serde(default)]
+    valid_for: ValidFor,
     #[serde(default, rename = "node")]
     nodes: Vec<Entry>,
 }
@@ -62,7 +104,8 @@ impl Entry {
 impl IssuedHosts {
     /// Reads the record. It is empty if the file is missing or was left behind by another cluster.
     pub fn load(operator_dir: &Path, authority: &ClusterCa) -> Result<IssuedHosts, SetupError> {
-        let empty = IssuedHosts { cluster: authority.cluster().to_owned(), nodes: Vec::new() };
+        let empty =
+            IssuedHosts { cluster: authority.cluster().to_owned(), valid_for: ValidFor(None), nodes: Vec::new() };
         let path = operator_dir.join(FILE);
         if !path.exists() {
             return Ok(empty);
@@ -80,7 +123,7 @@ impl IssuedHosts {
         self.nodes.iter().filter(|entry| entry.is_for(node)).flat_map(|entry| entry.hosts.clone()).collect()
     }
 
-    /// Records the names in a node's new certificate.
+    /// Records the names in a node's new certificate, and its lifetime.
     pub fn record(
         operator_dir: &Path,
         authority: &ClusterCa,
@@ -90,6 +133,7 @@ impl IssuedHosts {
         // Nodes may be renewed in parallel. Not every file system can lock a directory, so a failure is ignored.
         let _lock = File::open(operator_dir).and_then(|dir| dir.lock().map(|()| dir));
         let mut issued = IssuedHosts::load(operator_dir, authority)?;
+        issued.valid_for = ValidFor(authority.valid_for());
 
         if !issued.nodes.iter().any(|entry| entry.is_for(node)) {
             let name = node.name.map(str::to_owned);

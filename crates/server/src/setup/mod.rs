@@ -24,7 +24,7 @@ mod ticket;
 pub use empty_dir::{EmptyDir, remove_stale_marker};
 pub use error::SetupError;
 pub use input::{api_host, certificate_hosts, check_admin, check_name, check_peer, check_zone, with_loopback};
-pub use issued_hosts::{IssuedHosts, NodeRef};
+pub use issued_hosts::{IssuedHosts, NodeRef, ValidFor, load_authority};
 pub use new_node::{NewCluster, certify, hash_password, is_authority_of, new_authority, write_joined, write_node};
 pub use served_hosts::served_hosts;
 pub use ticket::{Grant, SECRET_BYTES, random_hex};

@@ -6,26 +6,25 @@
 //! first, followed by the old ones.
 
 use std::path::Path;
+use std::time::Duration;
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
-use chrono::{DateTime, Datelike as _, TimeDelta, Utc};
+use chrono::{DateTime, NaiveTime, TimeDelta, Utc};
 use quartermaster_core::codec::sha256::sha256;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, SigningKey as _, date_time_ymd,
 };
 
-use super::certificate::{API_NAME, PeerName, SUFFIX, common_name, public_key};
+use super::certificate::{API_NAME, PeerName, SUFFIX, common_name, expires, public_key};
 use super::files::{make_private_dir, read, read_pem, remove, replace, write_new};
 use super::tls::certificates;
-use super::{IdentityError, Secret};
+use super::{IdentityError, Secret, wall_clock};
 
 /// Validity of the CA in days. It is long because a cluster may keep running long after anyone remembers how it was set
 /// up.
 const AUTHORITY_DAYS: i64 = 20 * 365;
-/// Validity of a certificate in days: the longest that all common clients accept for a server certificate.
-const CERTIFICATE_DAYS: i64 = 825;
-/// Certificates are backdated by this many days, for machines whose clock is behind.
+/// Certificates begin at midnight this many days ago, for machines whose clock is behind.
 const BACKDATED_DAYS: i64 = 1;
 /// Prefix of the authority's common name. The cluster's id follows.
 const AUTHORITY_NAME: &str = "Quartermaster cluster ";
@@ -51,6 +50,8 @@ pub struct ClusterCa {
     restored: Vec<String>,
     certificate: String,
     issuer: Issuer<'static, KeyPair>,
+    /// The lifetime of the certificates that it issues, including their backdating. By default, they end with the CA.
+    valid_for: Option<Duration>,
 }
 
 impl ClusterCa {
@@ -60,13 +61,26 @@ impl ClusterCa {
     /// Fails if key generation fails.
     pub fn create(cluster: &str) -> Result<Self, IdentityError> {
         let key = new_key()?;
-        let mut params = params(format!("{AUTHORITY_NAME}{cluster}"), AUTHORITY_DAYS);
+        let end = midnight() + TimeDelta::days(AUTHORITY_DAYS);
+        let mut params = params(format!("{AUTHORITY_NAME}{cluster}"), backdated_start(), end);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(|error| IdentityError::unusable("authority", error))?.pem();
         let cluster = cluster.to_owned();
         let issuer = Issuer::new(params, key);
-        Ok(Self { cluster, restored: Vec::new(), certificate, issuer })
+        Ok(Self { cluster, restored: Vec::new(), certificate, issuer, valid_for: None })
+    }
+
+    /// Sets the lifetime of the certificates that the CA issues from now on. None of them outlasts the CA.
+    #[must_use]
+    pub fn with_valid_for(self, valid_for: Option<Duration>) -> Self {
+        Self { valid_for, ..self }
+    }
+
+    /// Returns the lifetime of new certificates, or `None` if they last as long as the CA.
+    #[must_use]
+    pub const fn valid_for(&self) -> Option<Duration> {
+        self.valid_for
     }
 
     /// Writes the CA to the operator's directory, creating the directory if necessary.
@@ -149,7 +163,7 @@ impl ClusterCa {
         let clusters = operator_dir.join(CLUSTERS_FILE);
         let restored = if clusters.exists() { read(&clusters)? } else { String::new() };
         let restored = restored.split_whitespace().map(str::to_owned).collect();
-        Ok(Self { cluster, restored, certificate, issuer })
+        Ok(Self { cluster, restored, certificate, issuer, valid_for: None })
     }
 
     /// Creates a new CA for the same cluster. Its certificate file also trusts the old CA until
@@ -160,7 +174,7 @@ impl ClusterCa {
     pub fn successor(&self) -> Result<Self, IdentityError> {
         let new = ClusterCa::create(&self.cluster)?;
         let certificate = format!("{}{}", new.certificate, self.certificate);
-        Ok(Self { certificate, restored: self.restored.clone(), ..new })
+        Ok(Self { certificate, restored: self.restored.clone(), valid_for: self.valid_for, ..new })
     }
 
     /// Removes all other authorities from `ca.pem` in the operator's directory.
@@ -206,7 +220,7 @@ impl ClusterCa {
     /// anything else.
     ///
     /// # Errors
-    /// Fails if key generation fails.
+    /// Fails if the CA has expired, or key generation fails.
     pub fn issue_node(&self, node: u64) -> Result<CertifiedKey, IdentityError> {
         let name = PeerName { cluster: self.cluster.clone(), node }.dns();
         self.issue(
@@ -220,7 +234,7 @@ impl ClusterCa {
     /// accept it.
     ///
     /// # Errors
-    /// Fails if `hosts` is empty, or one of them is not a valid host or looks like a node's name.
+    /// Fails if the CA has expired, if `hosts` is empty, or if one of them is not a valid host or looks like a node's name.
     pub fn issue_api(&self, node: u64, hosts: &[String]) -> Result<CertifiedKey, IdentityError> {
         if hosts.is_empty() {
             return Err(IdentityError::unusable("API certificate", "at least one host is required"));
@@ -239,7 +253,8 @@ impl ClusterCa {
         uses: &[ExtendedKeyUsagePurpose],
     ) -> Result<CertifiedKey, IdentityError> {
         let key = new_key()?;
-        let mut params = params(name.to_owned(), CERTIFICATE_DAYS);
+        let start = backdated_start();
+        let mut params = params(name.to_owned(), start, self.end_of_certificate(start)?);
         params.subject_alt_names = CertificateParams::new(hosts.clone())
             .map_err(|_no_host| IdentityError::Host(hosts.join(", ")))?
             .subject_alt_names;
@@ -251,6 +266,19 @@ impl ClusterCa {
         let certificate =
             params.signed_by(&key, &self.issuer).map_err(|error| IdentityError::unusable("certificate", error))?.pem();
         Ok(CertifiedKey { certificate, key: Secret::new(key.serialize_pem()) })
+    }
+
+    /// Returns the last second of a certificate that begins at `start`.
+    fn end_of_certificate(&self, start: DateTime<Utc>) -> Result<DateTime<Utc>, IdentityError> {
+        let own_end = DateTime::from_timestamp(expires(&self.certificate)?, 0).unwrap_or_default();
+        if own_end < wall_clock() {
+            return Err(IdentityError::AuthorityExpired(own_end.date_naive()));
+        }
+
+        // Both dates belong to a certificate's validity (RFC 5280, 4.1.2.5), and clients with a limit count both.
+        let span = self.valid_for.and_then(|span| TimeDelta::from_std(span).ok());
+        let limit = span.and_then(|span| start.checked_add_signed(span - TimeDelta::seconds(1)));
+        Ok(limit.map_or(own_end, |limit| limit.min(own_end)))
     }
 }
 
@@ -283,22 +311,23 @@ fn new_key() -> Result<KeyPair, IdentityError> {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| IdentityError::unusable("key", error))
 }
 
-fn params(name: String, days: i64) -> CertificateParams {
+fn params(name: String, start: DateTime<Utc>, end: DateTime<Utc>) -> CertificateParams {
     let mut params = CertificateParams::default();
     let mut subject = DistinguishedName::new();
     subject.push(DnType::CommonName, name);
     params.distinguished_name = subject;
 
-    let today = crate::identity::wall_clock();
-    let (year, month, day) = date(today - TimeDelta::days(BACKDATED_DAYS));
-    params.not_before = date_time_ymd(year, month, day);
-    let (year, month, day) = date(today + TimeDelta::days(days));
-    params.not_after = date_time_ymd(year, month, day);
+    let since_epoch = |time: DateTime<Utc>| Duration::from_secs(u64::try_from(time.timestamp()).unwrap_or_default());
+    params.not_before = date_time_ymd(1970, 1, 1) + since_epoch(start);
+    params.not_after = date_time_ymd(1970, 1, 1) + since_epoch(end);
     params
 }
 
-fn date(day: DateTime<Utc>) -> (i32, u8, u8) {
-    let month = u8::try_from(day.month()).expect("months end at 12");
-    let date = u8::try_from(day.day()).expect("days of a month end at 31");
-    (day.year(), month, date)
+fn backdated_start() -> DateTime<Utc> {
+    midnight() - TimeDelta::days(BACKDATED_DAYS)
+}
+
+/// Returns the start of the current day in UTC.
+fn midnight() -> DateTime<Utc> {
+    wall_clock().date_naive().and_time(NaiveTime::MIN).and_utc()
 }

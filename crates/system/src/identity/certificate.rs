@@ -193,14 +193,6 @@ pub fn check_dates(pem: &str, at: u64) -> Result<(), IdentityError> {
     }
 }
 
-/// Returns the days until the first certificate in `pem` expires; negative if it has expired.
-///
-/// # Errors
-/// Fails if `pem` contains no certificate.
-pub fn days_left(pem: &str) -> Result<i64, IdentityError> {
-    Ok((expires(pem)? - crate::identity::wall_clock().timestamp()).div_euclid(24 * 3_600))
-}
-
 /// Returns the first certificate in `pem`.
 pub(crate) fn first_certificate(pem: &str) -> Result<CertificateDer<'static>, IdentityError> {
     CertificateDer::from_pem_slice(pem.as_bytes())

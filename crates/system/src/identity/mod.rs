@@ -21,9 +21,7 @@ use std::path::PathBuf;
 
 pub use admin_reset::AdminReset;
 pub use authority::{CertifiedKey, ClusterCa};
-pub use certificate::{
-    PeerName, api_names, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site, sites,
-};
+pub use certificate::{PeerName, api_names, check_dates, expires, hosts, is_older_authority, peer_name, site, sites};
 pub use files::NodeIdentity;
 pub use prepared::{Bootstrap, PreparedNode};
 pub use rescue_notice::RescueNotice;
@@ -59,6 +57,12 @@ pub enum IdentityError {
     /// The node's certificate has expired.
     #[error("the node's certificate expired on {0}")]
     Expired(chrono::NaiveDate),
+    /// The CA has expired, so clients would reject the certificates that it issues.
+    #[error(
+        "the cluster's CA expired on {0}: if the clock is correct, create a new one; see \"A new CA\" in \
+             docs/operate/certificates.md"
+    )]
+    AuthorityExpired(chrono::NaiveDate),
     /// The node cannot sign, for the given reason.
     #[error(
         "{0}, so the node cannot sign: if the clock is correct, renew the certificate with `quartermaster cluster \

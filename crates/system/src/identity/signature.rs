@@ -94,6 +94,12 @@ impl CurrentSigner {
         site(self.0.lock().authority()?).ok()
     }
 
+    /// Returns the expiry of the CA that has issued the node's certificate, in Unix seconds.
+    #[must_use]
+    pub fn authority_end(&self) -> Option<i64> {
+        super::expires(self.0.lock().authority()?).ok()
+    }
+
     /// Returns the signer for statements dated at the given time, in seconds since the Unix epoch.
     ///
     /// # Errors

@@ -26,8 +26,29 @@ fn mode(path: &Path) -> u32 {
 fn a_node_s_certificate_names_its_cluster_and_its_id() {
     let identity = identity(&ca(), 7);
     assert_eq!(identity.name().expect("a name"), PeerName { cluster: "0198-cluster".to_owned(), node: 7 });
-    let left = expires(&identity.node.certificate).expect("an end") - crate::identity::wall_clock().timestamp();
-    assert!((800 * 86_400..900 * 86_400).contains(&left), "{left}");
+}
+
+#[test]
+fn certificates_end_with_their_ca_unless_a_shorter_lifetime_is_set() {
+    const DAY: u64 = 86_400;
+    let issue = |days: Option<u64>| {
+        let ca = ca().with_valid_for(days.map(|days| std::time::Duration::from_secs(days * DAY)));
+        let NodeIdentity { ca, node, api } = identity(&ca, 7);
+        (expires(&ca).expect("an end"), [node.certificate, api.certificate])
+    };
+
+    for days in [None, Some(8_000), Some(u64::MAX / DAY)] {
+        let (ca_end, certificates) = issue(days);
+        assert_eq!(certificates.map(|pem| expires(&pem).expect("an end")), [ca_end; 2]);
+    }
+
+    // The lifetime includes the first and the last second.
+    for pem in issue(Some(825)).1 {
+        let last = expires(&pem).expect("an end").unsigned_abs();
+        let is_valid = |seconds| check_dates(&pem, seconds).is_ok();
+        assert!(is_valid(last - 825 * DAY + 1) && !is_valid(last - 825 * DAY));
+        assert!(is_valid(wall_clock().timestamp().unsigned_abs() - DAY));
+    }
 }
 
 #[test]

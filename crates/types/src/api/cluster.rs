@@ -156,6 +156,9 @@ pub struct Member {
     /// The earliest expiry time among the node's certificates issued by the cluster's CA, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
+    /// The expiry time of the CA that issued the node's certificates; present only for the responding node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_end: Option<Timestamp>,
     /// The time from which the node's `tls_cert` is valid; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls_cert_start: Option<Timestamp>,

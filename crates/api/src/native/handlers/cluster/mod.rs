@@ -285,6 +285,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         running_ms: report.running_time.map(quartermaster_types::duration::millis),
         holds_upgrade: report.holds_upgrade,
         certificates_end: (report.certificates.end > 0).then(|| time(report.certificates.end)),
+        ca_end: report.certificates.authority_end.map(time),
         tls_cert_start: report.certificates.tls_cert.map(|dates| time(dates.start)),
         tls_cert_end: report.certificates.tls_cert.map(|dates| time(dates.end)),
         certificates_site: report.certificates.site.map(hex::encode),
