@@ -967,7 +967,10 @@ groups:
             then gets 401 responses. Use the token's id to look up its user and label, and create a replacement:
 
                 quartermaster token list
-                quartermaster token create --of USER --label LABEL --ttl DURATION --out FILE
+                quartermaster token create --of USER --label LABEL --out FILE
+
+            If the account has no password, the new token [renews](accounts.md#renewing-tokens), so once is enough. For a program
+            whose account has one, add `--renewing`.
 
             Once `token list` shows that the program uses the new token, run `token revoke` on the old one to resolve the alert. If
             the token's label is `login`, its user only needs to run `quartermaster login` again.

@@ -2,7 +2,7 @@
 # The shipper reads the machine's logs, which needs a privileged namespace; otherwise, see kubernetes-restricted.yaml.
 #
 #   kubectl create configmap shipper --from-file fluent-bit/
-#   kubectl create secret generic shipper --from-file ca.pem --from-file shippers.password
+#   kubectl create secret generic shipper --from-file ca.pem --from-file shippers.token
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

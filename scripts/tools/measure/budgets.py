@@ -39,7 +39,8 @@ class Site:
         self.cluster.install_licenses(LARGE_LICENSE)
         for team in TEAMS:
             self.cluster.command("pool", "create", team, "--quota", f"{quota}B", "--slave", f"{team}@*")
-        self.cluster.command("user", "create", "shippers", "--role", "reporter", "--new-password-file", work / "admin.password")
+        self.cluster.command("user", "create", "shippers", "--role", "reporter", "--no-password")
+        self.cluster.command("token", "create", "--of", "shippers", "--out", work / "shippers.token")
         self.pipelines = [Pipeline(work, self.cluster, f"host{number}", self.clock) for number in range(3)]
         for pipeline in self.pipelines:
             stack.callback(pipeline.close)

@@ -52,7 +52,7 @@ class Pipeline:
             "3903|2020": self.metrics_port,
             "0.0.0.0:8092": f"127.0.0.1:{self.probe_port}",
             "/etc/shipper": self.home,
-            "/etc/quartermaster/shippers.password": work / "admin.password",
+            "/etc/quartermaster/shippers.token": work / "shippers.token",
             "/var/lib/quartermaster-agent": self.home / "state",
             "/var/lib/quartermaster-gate": self.home / "gate",
             "/var/log/containers": self.home / "containers",

@@ -170,7 +170,8 @@ def main() -> None:
     with temp_dir() as work, start_cluster(work, 1) as cluster, ThreadPoolExecutor(len(names)) as threads:
         unpack_packages(work / "debian", *PACKAGES)
         cluster.install_licenses(LARGE_LICENSE)
-        cluster.command("user", "create", "shippers", "--role", "reporter", "--new-password-file", work / "admin.password")
+        cluster.command("user", "create", "shippers", "--role", "reporter", "--no-password")
+        cluster.command("token", "create", "--of", "shippers", "--out", work / "shippers.token")
         list(threads.map(lambda name: check_recipe(work, cluster, name, options.pauses), names))
 
 

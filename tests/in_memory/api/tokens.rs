@@ -75,6 +75,34 @@ async fn many_requests_of_many_tokens_take_one_record() {
 }
 
 #[tokio::test]
+async fn the_fixed_token_of_a_program_is_replaced_by_one_that_renews() {
+    let estate = Estate::new();
+    let none = format!("{}1234567890", quartermaster_presentation::credentials::DISCARDED);
+    for (name, password) in [("agent", none.as_str()), ("short", &none), ("web", PASSWORD)] {
+        estate.ask(201, "POST users", json!({"name": name, "password": password, "roles": ["reporter"]})).await;
+    }
+    let fixed =
+        async |user, days| create(&estate, json!({"user": user, "restricted": true, "ttl_ms": days * DAY})).await;
+    let tokens = [fixed("agent", 365).await, fixed("short", 350).await, fixed("web", 365).await];
+
+    estate.at(340 * DAY);
+    for token in &tokens {
+        use_token(&estate, token).await;
+    }
+    record(&estate).await;
+
+    for (user, command, step) in [
+        ("agent", "--of agent --out FILE", "Once is enough"),
+        ("short", "--of short --ttl 350d --out FILE", "add --renewing"),
+        ("web", "--of web --ttl 365d --out FILE", "add --renewing"),
+    ] {
+        let item = estate.get(&format!("attention?name={user}")).await["items"][0].clone();
+        assert_eq!(item["command"], format!("quartermaster token create {command}"));
+        assert!(item["next_step"].as_str().is_some_and(|text| text.contains(step)), "{item}");
+    }
+}
+
+#[tokio::test]
 async fn an_expiring_token_is_named_only_to_users_who_may_list_it() {
     let estate = Estate::new();
     estate.ask(201, "POST users", json!({"name": "ann", "password": PASSWORD, "roles": ["viewer"]})).await;

@@ -33,13 +33,13 @@ fn new_jobs_and_agents_start_while_each_node_in_turn_is_down() {
     cluster.start_all();
     cluster.wait_until_formed();
     fs::copy(cluster.setup("operator/ca.pem"), cluster.path("ca.pem")).unwrap();
-    fs::copy(cluster.path("password"), cluster.path("web.password")).unwrap();
     for line in [
         "license issue --seats review=2",
         "license issue --quota 1GB",
         "user create batch --role seat_holder --no-password",
         "token create --of batch --out jobs.token",
-        "user create web --role reporter --new-password-file web.password --slave 'web-*'",
+        "user create web --role reporter --slave 'web-*' --no-password",
+        "token create --of web --out web.token",
     ] {
         cluster.run(line).succeeds();
     }

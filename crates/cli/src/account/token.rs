@@ -16,8 +16,8 @@ use crate::{Context, Failure, Response, files, labels, new_credential};
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster token create --label ci --ttl 90d --out ci.token
-  quartermaster token create --of agent --renewing --ttl 30d --out agent.token
+  quartermaster token create --of agent --out agent.token
+  quartermaster token create --label laptop --ttl 90d --out laptop.token
   quartermaster token list
   quartermaster token revoke 12";
 
@@ -47,7 +47,7 @@ pub(crate) struct Create {
     /// Label that describes the token's purpose
     #[arg(long, default_value = "")]
     pub(crate) label: String,
-    /// Lifetime of the token, such as 12h or 90d
+    /// Lifetime of the token, such as 12h or 90d; without --renewing, it is fixed
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     pub(crate) ttl: Option<Duration>,
     /// Do not allow the token to set passwords or create tokens, users or tickets [default, except for `login`]
@@ -57,6 +57,7 @@ pub(crate) struct Create {
     #[arg(long)]
     pub(crate) unrestricted: bool,
     /// Count the lifetime from each use, so that the token lasts for as long as it is used; it is then restricted
+    /// [default for an account that was created with --no-password, unless you pass --ttl]
     #[arg(long, conflicts_with = "unrestricted")]
     renewing: bool,
     /// Account that owns the token [default: yours]

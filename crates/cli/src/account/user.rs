@@ -24,7 +24,7 @@ Examples:
   quartermaster user list
   quartermaster user show jane
   quartermaster user create jane --role operator
-  quartermaster user create idx7 --role reporter --slave web-1 --new-password-file idx7.password
+  quartermaster user create idx7 --role reporter --slave web-1 --no-password
   quartermaster user create watcher --role reporter --source splunk-eu --no-password
   quartermaster user create batch --role seat_holder --no-password
   quartermaster user trust batch --provider ci --claim project_id=42

@@ -553,7 +553,13 @@ const PEOPLE: &[Action] = &[
         fields: &[
             field("label", "Label", Kind::Line, ""),
             field("user", "User", Kind::User, "By default, the token is for yourself."),
-            field("ttl_ms", "Valid for", Kind::Span, "For example, 12h or 90d. The maximum is 366d."),
+            field(
+                "ttl_ms",
+                "Valid for",
+                Kind::SpanOrNull,
+                "For example, 12h or 90d, and at most 366d. By default, a person's token \
+                lasts 30d, and the token of an account without a password renews.",
+            ),
             field(
                 "renewing",
                 "Renewing",

@@ -67,6 +67,7 @@ pub(super) enum Kind {
     QuotaOrEmpty,
     /// Milliseconds, typed as `15m`.
     Span,
+    SpanOrNull,
     Date,
     Flag,
     Password,
@@ -132,7 +133,12 @@ impl Field {
 
         let parsed = match self.kind {
             // Empty and unacceptable input is handled first.
-            Kind::NameOrNull | Kind::NumberOrNull | Kind::User | Kind::UserGroup | Kind::EndTokens
+            Kind::NameOrNull
+            | Kind::NumberOrNull
+            | Kind::SpanOrNull
+            | Kind::User
+            | Kind::UserGroup
+            | Kind::EndTokens
                 if text.is_empty() =>
             {
                 Ok(Value::Null)
@@ -183,10 +189,12 @@ impl Field {
             Kind::Span if text == "0" || (text == "never" && self.name == name!(Settings.backup_every_ms)) => {
                 Ok(0.into())
             }
-            Kind::Span if duration::missing_unit_warning(text).is_some() => {
+            Kind::Span | Kind::SpanOrNull if duration::missing_unit_warning(text).is_some() => {
                 Err(format!("the unit is missing; write {0}s, {0}m, {0}h or {0}d", truncate(text)))
             }
-            Kind::Span => duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string()),
+            Kind::Span | Kind::SpanOrNull => {
+                duration::parse(text).map(|span| millis(span).into()).map_err(|error| error.to_string())
+            }
             Kind::TrustRules => grants::rules(text),
             Kind::GroupLinks => grants::links(text),
             Kind::Flag | Kind::EndTokens => Ok((text == "true").into()),

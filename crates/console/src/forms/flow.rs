@@ -109,6 +109,7 @@ impl Flow {
     pub(super) async fn write(self, visit: &Visit, values: &Values, call: &Call) -> Result<Response> {
         match self {
             Flow::Entry if call.reason.is_empty() => Err(Problem::bad_input("Reason: this field is required")),
+            Flow::Token => token::write(visit, call).await,
             Flow::Retirement => entries::forget(visit, values, call).await,
             _ => visit.api.write(call).await,
         }

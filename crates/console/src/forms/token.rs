@@ -4,22 +4,25 @@
 //! People who sign in through an OpenID Connect provider have no password, and cannot lift the restriction.
 
 use bytes::Bytes;
-use serde_json::Value;
+use quartermaster_api::response::Response;
+use quartermaster_types::api::TokenAnswer;
+use quartermaster_types::duration::DAY_MS;
+use serde_json::{Map, Value};
 
 use super::{Values, password};
-use crate::api::{Problem, Result};
+use crate::api::{self, Call, Problem, Result};
+use crate::url::Url;
 use crate::view::{Control, Input, Notice, Prose, Tone};
 use crate::visit::Visit;
 
 /// The user's own password.
 const OWN_PASSWORD: &str = "_own_password";
 const UNRESTRICTED: &str = "unrestricted";
-/// The suggested lifetime. It is the maximum for people who sign in through a provider, so it works for everybody.
-const DEFAULT_LIFETIME: &str = "30d";
+/// The default lifetime of a fixed token. It is the maximum for people who sign in through a provider.
+const DEFAULT_LIFETIME_MS: u64 = 30 * DAY_MS;
 
-/// Fills in a lifetime, and the user whom the link to the form names.
+/// Fills in the user whom the link to the form names.
 pub(super) fn prefill(visit: &Visit, values: &mut Values) {
-    values.set("ttl_ms", DEFAULT_LIFETIME);
     if visit.param("name") != visit.identity.username {
         values.set("user", visit.param("name"));
     }
@@ -41,11 +44,26 @@ pub(super) async fn authorize(visit: &Visit, values: &Values) -> Result<()> {
     password::check_own(visit, values.get(OWN_PASSWORD), "your password is incorrect").await
 }
 
-/// Adds the field `restricted` to the request's body.
+/// Adds the field `restricted` to the request's body. An empty checkbox leaves the renewing to the API.
 pub(super) fn body(values: &Values, fields: &[u8]) -> Bytes {
-    let mut fields: Value = serde_json::from_slice(fields).unwrap_or_default();
-    fields["restricted"] = (!needs_password(values)).into();
-    fields.to_string().into()
+    let mut fields: Map<String, Value> = serde_json::from_slice(fields).unwrap_or_default();
+    fields.retain(|name, value| name != "renewing" || *value == true);
+    fields.insert("restricted".to_owned(), (!needs_password(values)).into());
+    Value::from(fields).to_string().into()
+}
+
+/// Sends the request. If it has no lifetime, and a dry run shows that the token would not renew, it gets the default.
+pub(super) async fn write(visit: &Visit, call: &Call) -> Result<Response> {
+    let mut fields: Value = serde_json::from_slice(&call.body).unwrap_or_default();
+    if fields["ttl_ms"].is_null() {
+        let dry_run = Call { url: Url::api("tokens").with("dry_run", true), key: String::new(), ..call.clone() };
+        let planned = visit.api.write(&dry_run).await.and_then(|response| api::body::<TokenAnswer>(&response));
+        // An error is left for the real request, whose refusal the journal records.
+        if !planned.is_ok_and(|token| token.facts.renews_for_ms.is_some()) {
+            fields["ttl_ms"] = DEFAULT_LIFETIME_MS.into();
+        }
+    }
+    visit.api.write(&Call { body: fields.to_string().into(), ..call.clone() }).await
 }
 
 /// Returns the extra inputs with which a user asks for an unrestricted token.

@@ -128,6 +128,28 @@ async fn a_token_is_shown_once_and_can_be_revoked() {
 }
 
 #[tokio::test]
+async fn only_the_token_of_a_program_renews_by_default() {
+    const DAY: u64 = 86_400_000;
+    let desk = Desk::new().await;
+    let password = format!("{}1234567890", quartermaster_presentation::credentials::DISCARDED);
+    desk.api("POST", "users", json!({"name": "agent", "password": password, "roles": ["reporter"]})).await;
+
+    for (label, user, lifetime, days, renews) in
+        [("own", "", "", 30, false), ("program", "agent", "", 365, true), ("stated", "agent", "90d", 90, false)]
+    {
+        let inputs = [("label", label), ("user", user), ("ttl_ms", lifetime)];
+        desk.send(&desk.get("/ui/do/create-token").await, &inputs).await.is(200, "Your new token");
+
+        let tokens = desk.read(&format!("tokens?all=true&search={label}")).await["items"].clone();
+        let [token] = serde_json::from_value::<[quartermaster_types::api::Token; 1]>(tokens).expect("one token");
+        assert_eq!(
+            (token.expires.expect("an expiry").millis() - token.created.millis(), token.renews_for_ms.is_some()),
+            (days * DAY, renews)
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_token_is_restricted_unless_the_password_is_given() {
     let desk = Desk::new().await;
     let (form, job) = ("/ui/do/create-token", [("label", "job"), ("ttl_ms", "1d")]);
@@ -372,7 +394,7 @@ async fn names_are_offered_to_those_who_may_list_them() {
     }
     for user in ["", "ann", "deleted"] {
         let form = desk.get(&format!("/ui/do/create-token?name={user}")).await.form();
-        assert_eq!([form["user"].as_str(), form["ttl_ms"].as_str()], [user, "30d"]);
+        assert_eq!([form["user"].as_str(), form["ttl_ms"].as_str()], [user, ""]);
     }
 
     desk.act("edit-pool?name=web", &[("owner", "team")]).await;

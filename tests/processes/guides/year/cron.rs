@@ -16,7 +16,8 @@ pub(super) fn command(page: &str, text: &str) -> String {
     let crontab = page.split("```").skip(1).step_by(2).find(|block| block.contains(command)).expect(command);
     assert!(crontab.contains("PATH=/usr/local/bin:"), "the crontab needs a PATH line: {crontab}");
     assert!(!command.replace(r"\%", "").contains('%'), "cron ends a command at an unescaped %: {command}");
-    command.replace(r"\%", "%")
+    let token = crontab.lines().find(|line| line.starts_with("QUARTERMASTER_TOKEN_FILE="));
+    token.map_or_default(|line| format!("export {line}; ")) + &command.replace(r"\%", "%")
 }
 
 /// Returns the names and the texts of the scripts that the manual installs in `/usr/local/bin`.

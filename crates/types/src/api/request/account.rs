@@ -187,14 +187,15 @@ pub struct NewToken {
     /// A label that identifies the token in lists.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub label: String,
-    /// Lifetime of the token in milliseconds; defaults to one year.
+    /// Lifetime of the token in milliseconds; defaults to one year. If it is given, the token renews only with `renewing`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// If true, the token cannot create tokens, users or tickets, or set passwords.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub restricted: bool,
     /// If true, each use sets the token's expiry to that time plus `ttl_ms`, which must be at least a day. Such a token must
-    /// be restricted.
+    /// be restricted. If this field is absent, a restricted token without `ttl_ms` renews if its user has neither a password
+    /// nor an identity at a provider. The Rust client omits a false value, so set `ttl_ms` there to get a fixed token.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub renewing: bool,
 }

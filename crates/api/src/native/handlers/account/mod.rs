@@ -341,8 +341,20 @@ pub(in crate::native) fn list_tokens(call: &Call) -> Result {
     })
 }
 
+/// The field `renewing` of a [`schema::NewToken`], which cannot tell `false` from an absent value.
+#[derive(serde::Deserialize)]
+struct Renewal {
+    renewing: Option<bool>,
+}
+
+/// Returns true for the account of a program: it has neither a password nor an identity at a provider.
+fn is_program(state: &State, name: &Name) -> bool {
+    state.accounts.users.get(name).is_some_and(|user| user.password == NO_PASSWORD)
+        && state.accounts.oidc.person(name).is_none()
+}
+
 pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
-    let (request, _) = call.json::<schema::NewToken>().await?;
+    let (request, body) = call.json::<schema::NewToken>().await?;
     let actor = call.caller().actor.clone();
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     require_self_or(call, &user, Right::ManageUsers)?;
@@ -362,7 +374,11 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let default_ttl_ms = if is_person { personal_ttl_ms } else { DEFAULT_TOKEN_TTL_MS };
     let label = request.label.into();
     let ttl_ms = request.ttl_ms.unwrap_or(default_ttl_ms);
-    let kind = match (request.renewing, request.restricted) {
+
+    // Nobody is there to replace a program's token, so it renews unless the request says otherwise.
+    let renews_by_default = request.restricted && request.ttl_ms.is_none() && is_program(&call.view().state, &user);
+    let is_renewing = schema::read::<Renewal>(&body)?.renewing.unwrap_or(renews_by_default);
+    let kind = match (is_renewing, request.restricted) {
         (true, _) if is_person => {
             return Err(bad_body(format!("user {user} signs in through a provider, and cannot have a renewing token")));
         }

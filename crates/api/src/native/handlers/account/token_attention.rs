@@ -41,20 +41,37 @@ fn words(state: &State, token: &Token) -> (String, Advice) {
         let step = format!("sign in again on the machine that uses it; if this warning stays, run `token revoke {id}`");
         (step, "login".to_owned())
     } else {
-        (format!("create a new token and switch the clients to it, then run `token revoke {id}`"), create_like(token))
+        replacement(state, token)
     };
     (text, Advice::new(&step, &command).offer(Remedy::CreateToken, user))
 }
 
-/// Returns the command that creates a token with the same owner, restriction, label and lifetime.
-fn create_like(token: &Token) -> String {
-    let mut command = format!("token create {}", option("--of", &token.user));
-    if !token.kind.is_restricted() {
+/// Returns the step and the command that replace a token with one of the same owner, restriction and label.
+///
+/// The new token of a program renews. Any other keeps its lifetime, and so does one that was given less than the default.
+fn replacement(state: &State, token: &Token) -> (String, String) {
+    let Token { id, user, label, kind, .. } = token;
+    let lifetime_ms = token.end().0.saturating_sub(token.created.0);
+    let renews = kind.is_restricted() && super::is_program(state, user) && lifetime_ms >= super::DEFAULT_TOKEN_TTL_MS;
+
+    let mut command = format!("token create {}", option("--of", user));
+    if !kind.is_restricted() {
         command += " --unrestricted";
     }
-    if !token.label.is_empty() {
-        command += &format!(" {}", option("--label", &token.label));
+    if !label.is_empty() {
+        command += &format!(" {}", option("--label", label));
     }
-    let days = token.end().0.saturating_sub(token.created.0) / DAY_MS;
-    format!("{command} --ttl {days}d --out FILE")
+    if !renews {
+        command += &format!(" --ttl {}d", lifetime_ms / DAY_MS);
+    }
+
+    let next_time = if renews {
+        ". Once is enough, because the new one lasts for as long as it is used"
+    } else if kind.is_restricted() && state.accounts.oidc.person(user).is_none() {
+        ". For a program, add --renewing, so that once is enough"
+    } else {
+        ""
+    };
+    let step = format!("create a new token and switch the clients to it, then run `token revoke {id}`{next_time}");
+    (step, command + " --out FILE")
 }
