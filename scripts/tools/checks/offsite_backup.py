@@ -9,11 +9,10 @@ import os
 import re
 import shutil
 import subprocess
-import textwrap
 import time
 from pathlib import Path
 
-from testkit import ROOT
+from testkit import manual
 from testkit.checks import Problem, expect, expect_equal, wait_until
 from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
 from testkit.legacy import local
@@ -21,18 +20,13 @@ from testkit.process import Daemon, Variables, run
 from testkit.tool import run_main, temp_dir
 from testkit.web import request
 
-PAGE = ROOT / "docs/operate/site-loss.md"
 FOLDER = "offsite:backups/eu-1"
 OLD_BACKUP = "2020-01-01T023000Z.backup.age"
 FAILURE_MAIL = "the backup was not stored offsite"
 
 
 def block(words: str) -> str:
-    """Returns the page's only code block that contains these words."""
-    blocks = re.findall(r"^ *```\w+\n(.*?)^ *```", PAGE.read_text(encoding="utf-8"), re.MULTILINE | re.DOTALL)
-    found = [text for text in blocks if words in text]
-    expect_equal(len(found), 1, f"blocks with `{words}`")
-    return textwrap.dedent(found[0])
+    return manual.block("operate/site-loss.md", words)
 
 
 class Host:

@@ -8,6 +8,7 @@ node      a single `quartermaster serve`
 cluster   `start_cluster`
 haproxy   `start_haproxy`, which accepts only the test's own backends
 client    a client that collects unexpected responses instead of stopping at the first
+manual    the code blocks of the manual's pages
 tool      `run_main` and `temp_dir`, for a tool's entry point
 legacy    access to the untyped modules in scripts/py
 run_soak  the entry point of the soak tests in scripts/py
