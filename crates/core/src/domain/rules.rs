@@ -334,6 +334,8 @@ predicates! {
     RULES_19 {
         /// A role can have the right to save backups, and the role `admin` has it.
         has_backup_right,
+        /// A late report for a day on which its stack did not exist yet is counted against the stack's current quota.
+        covers_days_before_a_stack,
         /// A rescue signs a notice, which stops the old cluster's nodes. They report how long their majority has worked.
         announces_rescues,
     }

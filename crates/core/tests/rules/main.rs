@@ -13,6 +13,7 @@ mod codec;
 mod conflicts;
 mod domain;
 mod fair_use;
+mod first_license;
 mod gates;
 mod golden;
 mod idempotency;

@@ -85,12 +85,16 @@ pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &
 }
 
 /// Returns the quotas of a pool and its stack on a closed day. A pool created after that day gets its share of the
-/// stack's quota for the day. Today's quotas are used for days that predate the cluster or its use of rules version 7.
+/// stack's quota for the day.
+///
+/// Today's quotas are used for days that predate the cluster, its use of rules version 7, or the stack. That excuses no
+/// lapse, because an expired license stays installed, so its stack is saved with a quota of 0.
 fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
     let kept = state.usage.late_quotas.get(&day);
-    let stack_quota = match kept {
-        Some(quotas) => quotas.stacks.get(stack).copied().unwrap_or(0),
-        None => state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes),
+    let stack_quota = match kept.map(|quotas| quotas.stacks.get(stack)) {
+        Some(Some(quota)) => *quota,
+        Some(None) if !state.rules.covers_days_before_a_stack() => 0,
+        Some(None) | None => state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes),
     };
 
     let pool_quota = kept.and_then(|quotas| quotas.pools.get(&uid).copied()).or_else(|| {
