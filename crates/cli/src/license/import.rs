@@ -6,8 +6,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quartermaster_client::types::{License, PlannedLicense};
+use quartermaster_client::types::{License, LicenseState, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
@@ -74,8 +76,11 @@ impl Import {
         let choices = self.choices(&plan, &installed)?;
         fail_with(plan.decide(&choices, &installed)?.into_iter().map(Failure::from).collect())?;
 
+        let given = Issuer::load_given(&client, keys).await?;
+        move_to_keys(&mut plan, &given, Rules::new(cluster.rules))?;
+
         let algorithms = plan.changes().map(|step| step.unsigned().algorithm());
-        let issuers = Issuer::load_all(&client, keys, algorithms.collect()).await?;
+        let issuers = Issuer::choose(&client, given, algorithms.collect()).await?;
         prepare(context, &client, &plan, &issuers).await?;
 
         let copies = plan.changes().map(|step| signed(step, &issuers)).collect::<Result<_, Failure>>()?;
@@ -152,6 +157,26 @@ fn read(path: &Path) -> Result<Input, Failure> {
         warnings::warn(&format!("{file} lists no licenses"));
     }
     Ok(input)
+}
+
+/// Lets the keys that the user has named sign the unchanged copies of other keys too, so that those can be retired.
+fn move_to_keys(plan: &mut Plan<'_>, given: &[Issuer], rules: Rules) -> Result<(), Failure> {
+    let has_other_key = |(copy, algorithm): &(&License, Algorithm)| {
+        let issuer = given.iter().find(|issuer| issuer.public.algorithm == *algorithm);
+        issuer.is_some_and(|issuer| copy.key.as_deref() != Some(issuer.public.id().as_str()))
+    };
+    let copies: Vec<&License> = plan.unchanged_copies().filter(has_other_key).map(|(copy, _)| copy).collect();
+
+    if rules.changes_license_keys() {
+        return Ok(plan.sign_again(&copies)?);
+    }
+    for copy in copies {
+        warnings::warn(&format!(
+            "{} keeps its old key until the cluster's upgrade is finalized; do not distrust that key yet",
+            name_and_id(copy)
+        ));
+    }
+    Ok(())
 }
 
 /// Asks the cluster which of the new copies it would refuse.
@@ -249,7 +274,11 @@ fn report(step: &Step<'_>, is_dry_run: bool) {
         line += &format!(", until {}", times::minutes(expires));
     }
     for old in &step.replaced {
-        let name = if old.id == license.id { "its distrusted copy".to_owned() } else { name_and_id(old) };
+        let name = match old.key.as_deref().filter(|_| old.id == license.id) {
+            Some(_) if old.state == LicenseState::Untrusted => "its distrusted copy".to_owned(),
+            Some(key) => format!("its copy with the key {key}"),
+            None => name_and_id(old),
+        };
         line += &format!(", replacing {name}");
     }
     say(&plain(&line));

@@ -57,7 +57,7 @@ pub(crate) struct Issue {
     /// Last valid day in UTC, an RFC 3339 time, or never [default: that of the current license, or never]
     #[arg(long, value_name = "DATE", value_parser = parse_expiry)]
     expires: Option<Moment>,
-    /// Sign with this existing private key instead of the one in the configuration directory; with --from, repeat it to add an RSA key
+    /// Sign with this existing private key instead of the one in the configuration directory. With --from, it also replaces the copies of other keys; repeat it to add an RSA key
     #[arg(long, value_name = "FILE")]
     key: Vec<PathBuf>,
     #[command(flatten)]

@@ -28,20 +28,25 @@ pub(super) struct Issuer {
 }
 
 impl Issuer {
-    /// Loads one key for each needed algorithm, from the given files or else from the default ones.
-    pub(super) async fn load_all(
+    /// Loads the keys that the user has named.
+    pub(super) async fn load_given(client: &Client, paths: Vec<PathBuf>) -> Result<Vec<Issuer>, Failure> {
+        let mut loaded = Vec::new();
+        for path in paths {
+            loaded.push(Issuer::load(client, Some(path), Algorithm::Ed25519).await?);
+        }
+        Ok(loaded)
+    }
+
+    /// Returns one key for each needed algorithm: one of the given keys, or the default one if none is given.
+    pub(super) async fn choose(
         client: &Client,
-        given: Vec<PathBuf>,
+        mut loaded: Vec<Issuer>,
         needed: Vec<Algorithm>,
     ) -> Result<Vec<Issuer>, Failure> {
-        let mut loaded = Vec::new();
-        for path in &given {
-            loaded.push(Issuer::load(client, Some(path.clone()), Algorithm::Ed25519).await?);
-        }
-
+        let uses_defaults = loaded.is_empty();
         let mut issuers = Vec::new();
         for algorithm in [Algorithm::Ed25519, Algorithm::Rsa2048].into_iter().filter(|one| needed.contains(one)) {
-            if given.is_empty() {
+            if uses_defaults {
                 loaded.push(Issuer::load(client, None, algorithm).await?);
             }
             let index = loaded.iter().position(|issuer| issuer.public.algorithm == algorithm).ok_or_else(|| {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quartermaster_client::Request;
-use quartermaster_client::types::NewKey;
+use quartermaster_client::types::{Key, NewKey};
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey};
@@ -12,7 +12,7 @@ use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
 
 use crate::print::{Field, Kind};
-use crate::{Context, Failure, files, labels};
+use crate::{Context, Failure, Response, files, labels};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -82,8 +82,16 @@ impl KeyCommand {
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Trust { file, label } => {
-                let request = trust_request(&read_public(&file, label)?);
-                let reply = context.client.connect()?.send(request).await?;
+                let key = read_public(&file, label)?;
+                let client = context.client.connect()?;
+
+                // A refused request would leave a record in the journal on every run. Errors are left to the write.
+                let known = Response::<Key>::to(Request::issuer_key(&key.id), &client).await;
+                if let Some(known) = known.ok().filter(|known| known.distrusted_since.is_none()) {
+                    context.out.say(&format!("{} is already trusted, so nothing was changed", key.id));
+                    return context.out.one(&known.json, &FIELDS);
+                }
+                let reply = client.send(trust_request(&key)).await?;
                 context.out.one(&reply.json()?, &FIELDS)
             }
             KeyCommand::Distrust { id, yes } => {

@@ -336,6 +336,8 @@ predicates! {
         has_backup_right,
         /// A late report for a day on which its stack did not exist yet is counted against the stack's current quota.
         covers_days_before_a_stack,
+        /// A license can replace itself with the signature of another key, while the old key is still trusted.
+        changes_license_keys,
         /// A rescue signs a notice, which stops the old cluster's nodes. They report how long their majority has worked.
         announces_rescues,
     }

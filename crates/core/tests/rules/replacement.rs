@@ -8,7 +8,7 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, LicenseStatus, in_force};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_12, RULES_13};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_12, RULES_13, RULES_18};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, START, World, issuer, license, seats, signed};
@@ -151,5 +151,44 @@ fn the_same_content_with_a_trusted_key_replaces_a_distrusted_license() {
                 invariants::check(state);
             }
         }
+    }
+}
+
+#[test]
+fn only_a_replacement_of_itself_gives_a_license_another_key() {
+    let key = TrustedKey { id: key_id(Algorithm::Ed25519, &[8; 32]), public: vec![8; 32], ..issuer() };
+    for old in [license("a", 100), seats("a", "review", 2, 0), signed(Format::Elastic, "a", "gold", START)] {
+        let old = License { expires: Moment(START + 20 * DAY_MS), ..old };
+        let again = License { key: Some(key.id.clone()), ..old.clone() };
+        let start = |rules| {
+            let mut world = with_seats(rules, 4);
+            install(&mut world, old.clone());
+            accept(&mut world, Command::TrustKey(key.clone()));
+            accept(&mut world, Command::AcceptExpiry { licenses: vec![old.id], undo: false, short: None });
+            (0..6).for_each(|number| accept(&mut world, Command::Seat(checkout(number))));
+            world.now += 1_000;
+            world
+        };
+        assert_matches!(
+            refusal(&mut start(RULES_18), instead_of(&["a"], again.clone())),
+            Refusal::LicenseExists { .. }
+        );
+
+        let mut world = start(NEWEST_RULES);
+        let plain = Command::InstallLicense { license: Box::new(again.clone()), replaced: None };
+        for command in [plain, instead_of(&["a"], old.clone()), instead_of(&["a", "seats"], again.clone())] {
+            assert_matches!(refusal(&mut world, command), Refusal::LicenseExists { .. });
+        }
+        let unknown = License { key: Some("other".into()), ..old.clone() };
+        assert_matches!(refusal(&mut world, instead_of(&["a"], unknown)), Refusal::NoSuchKey { .. });
+
+        let before = world.ledger.state.clone();
+        accept(&mut world, instead_of(&["a"], again));
+        let after = &world.ledger.state;
+        let expected = License { key: Some(key.id.clone()), ..License::clone(&before.licensing.licenses[&old.id]) };
+        assert_eq!(*after.licensing.licenses[&old.id], expected);
+        assert_eq!(after.licensing.acceptances, before.licensing.acceptances);
+        assert_eq!((&after.licensing.stacks, &after.pools.by_name), (&before.licensing.stacks, &before.pools.by_name));
+        assert_eq!(after.seats.tally("review"), before.seats.tally("review"));
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::vendor::product;
@@ -187,6 +188,24 @@ impl<'a> Plan<'a> {
             gives_way || step.replaced.iter().any(|old| old.id == license.id)
         };
         self.changes().next().is_some() && !self.changes().any(is_replaced)
+    }
+
+    /// Returns the installed copies that stay as they are, with the algorithm of their keys.
+    pub fn unchanged_copies(&self) -> impl Iterator<Item = (&'a License, Algorithm)> {
+        let unchanged = self.steps.iter().filter(|step| step.outcome() == Outcome::Unchanged);
+        unchanged.filter_map(|step| Some((step.copy?, step.unsigned().algorithm())))
+    }
+
+    /// Replaces these unchanged copies with themselves, so that they get a new signature. Call this after
+    /// [`Plan::decide`], because the same terms need no decision, and must replace no other license.
+    pub fn sign_again(&mut self, copies: &[&License]) -> Result<(), Obstacle> {
+        for step in &mut self.steps {
+            if let Some(copy) = step.copy.filter(|copy| copies.iter().any(|other| other.id == copy.id)) {
+                step.new = Some(step.original.preview(step.copy)?);
+                step.replaced = vec![copy];
+            }
+        }
+        Ok(())
     }
 
     /// Lets the most similar new copy replace a license that the user has named.

@@ -286,6 +286,44 @@ fn changed_terms_replace_a_current_future_or_distrusted_copy() {
 }
 
 #[test]
+fn a_key_is_retired_without_a_drop_of_the_quota() {
+    let cluster = Cluster::start(1);
+    let renewal =
+        with(splunk(), json!({"license_hash": "B2".repeat(32), "creation_time": END, "expiration_time": LATER_END}));
+    let search = elastic(json!({"status": "active"}));
+    let all: [&dyn Display; 5] =
+        [&splunk_list(&[splunk(), renewal]), &search, &redis(), &json!([immuta()]), &json!([nuix_with_token()])];
+    let old_keys = import(&cluster, &all, "--limit-accounts").succeeds().json()["keys"].clone();
+    cluster.anonymous("license keygen --out new.pem").run().succeeds();
+    cluster.anonymous("license keygen --algorithm rsa --out new-rsa.pem").run().succeeds();
+
+    // Another default key changes nothing, and neither does a second run of `key trust`.
+    cluster.run("key trust new.pem.pub").succeeds();
+    let before = (written(&cluster), cluster.view(0)["applied_seq"].clone());
+    cluster.run("key trust new.pem.pub").succeeds().prints("already trusted");
+    assert_eq!(
+        actions(&command(&cluster, &all, "").env("HOME", cluster.path("laptop")).run()),
+        ["unchanged"; 6].join(" ")
+    );
+    assert_eq!(written(&cluster), before.0);
+    cluster.run(&format!("journal tail --after {} --kind trust_key", before.1)).succeeds().does_not_print("refused");
+
+    let first = import(&cluster, &all, "--key new.pem");
+    assert_eq!(actions(first.does_not_print("warning")), "replaced replaced unchanged replaced replaced replaced");
+    let both = "--key new.pem --key new-rsa.pem";
+    assert_eq!(actions(&import(&cluster, &all, both)), "unchanged unchanged replaced unchanged unchanged unchanged");
+    assert_eq!(actions(&import(&cluster, &all, both)), ["unchanged"; 6].join(" "));
+
+    for key in old_keys.as_array().expect("a list") {
+        cluster.run(&format!("key distrust {} --yes", key["id"].as_str().expect("an id"))).succeeds();
+    }
+    let states =
+        |licenses: &Value| Vec::from_iter(licenses["items"].as_array().unwrap().iter().map(|one| one["state"].clone()));
+    assert_eq!(states(&written(&cluster)[0]), states(&before.0[0]));
+    assert_eq!(quota_gb(&cluster), 100);
+}
+
+#[test]
 fn a_possibly_retyped_copy_needs_a_decision() {
     let cluster = Cluster::start(1);
     let issue =

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::allowance::Allowance;
 use super::grants::{Grants, effective_expiry, granted, stated};
 use super::in_force::product_of;
+use super::replacement::has_other_key;
 use super::{License, LicenseId, succession};
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range};
@@ -109,7 +110,7 @@ fn remainders<'a>(state: &State, grants: &Grants<'a>, license: &'a License) -> V
 }
 
 /// Extends the events of an installation, so that a license inherits the acceptances of those that it replaces, if they
-/// expire at the same time.
+/// expire at the same time, or differ only in their key.
 pub(in crate::domain) fn carry_over(state: &State, mut events: Vec<Event>) -> Vec<Event> {
     let mut new = None;
     let mut accepted = Vec::new();
@@ -122,7 +123,7 @@ pub(in crate::domain) fn carry_over(state: &State, mut events: Vec<Event>) -> Ve
         }
     }
     let Some(new) = new else { return events };
-    accepted.retain(|(_, acceptance)| acceptance.expires == new.expires);
+    accepted.retain(|(old, acceptance)| acceptance.expires == new.expires || has_other_key(state, old, new));
 
     let inherited = if !state.rules.limits_inherited_acceptances() {
         accepted.first().map(|&(_, acceptance)| Acceptance::clone(acceptance))

@@ -35,6 +35,18 @@ pub(super) fn is_signed_again(state: &State, license: &License) -> bool {
         && state.licensing.licenses.get(&license.id).is_some_and(|installed| !installed.is_trusted(state))
 }
 
+/// Returns true if `new` is `old` with the signature of another key.
+pub(super) fn has_other_key(state: &State, old: &License, new: &License) -> bool {
+    state.rules.changes_license_keys() && old.id == new.id && old.key != new.key
+}
+
+/// Gives an installed license another signature. It is not a new license, so it keeps its place among its product's
+/// others, and activates or resets nothing.
+fn change_key(state: &State, old: &License, new: &License) -> Result<Vec<Event>, Refusal> {
+    let license = License { installed: old.installed, expired: old.expired, ..super::checked(state, new)? };
+    Ok(vec![Event::LicenseRemoved { license: old.id }, Event::LicenseInstalled { license: Box::new(license) }])
+}
+
 /// Installs `license` instead of the `replaced` ones. They stop counting immediately, so if one of them is valid now,
 /// the new license must be too.
 pub(in crate::domain) fn decide(
@@ -48,7 +60,10 @@ pub(in crate::domain) fn decide(
     let mut replaced = find_all(state, replaced)?;
     if let Some(installed) = state.licensing.licenses.get(&license.id) {
         if !is_signed_again(state, license) {
-            return Err(Refusal::LicenseExists { license: license.id });
+            return match replaced[..] {
+                [old] if has_other_key(state, old, license) => change_key(state, old, license),
+                _ => Err(Refusal::LicenseExists { license: license.id }),
+            };
         }
         replaced.retain(|old| old.id != license.id);
         replaced.push(installed);

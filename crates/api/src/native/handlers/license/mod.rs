@@ -299,7 +299,8 @@ fn replaced(call: &Call) -> Vec<schema::ReplacedLicense> {
 
     let removed = only_in(before, after).map(|old| {
         let text = if after.licensing.licenses.contains_key(&old.id) {
-            format!("the distrusted copy of {}", name_and_id(old))
+            let which = if old.is_trusted(before) { "other key's" } else { "distrusted" };
+            format!("the {which} copy of {}", name_and_id(old))
         } else if old.starts > before.now {
             let day = Zone::named(&before.settings.zone).format(old.starts.into(), "%F");
             format!("{}, which was to start on {day}", name_and_id(old))
