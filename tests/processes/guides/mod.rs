@@ -2,6 +2,7 @@
 
 mod demo;
 mod procedures;
+mod splunk;
 mod steps;
 mod terminal;
 mod year;

@@ -20,7 +20,7 @@ pub(super) fn block(page: &str, text: &str) -> String {
 }
 
 /// Returns a shell that stops at the first error, and then ends its background commands.
-fn shell(cluster: &Cluster, script: &str) -> Command {
+pub(super) fn shell(cluster: &Cluster, script: &str) -> Command {
     let programs = Path::new(BINARY).parent().expect("a directory").display();
     let path = format!("{programs}:{}", std::env::var("PATH").expect("a PATH"));
     let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}");

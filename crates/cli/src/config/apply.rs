@@ -10,10 +10,10 @@ use clap::Args;
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::quantity::counted;
-use serde_json::{Value, json};
 
 use super::accounts::Passwords;
 use super::current::{ClusterState, Etags};
+use super::execute::{Progress, show};
 use super::file::{self, Config, Fault, fault};
 use super::inputs::{self, NewLicense};
 use super::order::{self, OrderedSteps};
@@ -22,12 +22,9 @@ use super::step::{Action, Kind, Step};
 use super::{bindings, oidc, settings};
 use crate::cluster::settings::deletes_days;
 use crate::labels::Slaves;
-use crate::print::{self, Field};
+use crate::print;
 use crate::seat::bind;
 use crate::{Context, Exit, Failure, files, prompt, toml_file, warnings};
-
-/// Without a terminal, a progress line is printed after this many steps.
-const STEPS_PER_LINE: usize = 500;
 
 #[derive(Debug, Args)]
 pub(crate) struct Apply {
@@ -130,8 +127,7 @@ impl Apply {
         let changes_settings = prerequisites.iter().any(|step| step.kind == Kind::Settings);
         let installs_licenses = prerequisites.iter().any(|step| step.kind == Kind::Licenses);
 
-        let total = prerequisites.len() + objects.len();
-        let mut progress = Progress { bar: print::bar(total as u64, "applying"), done: 0, total };
+        let mut progress = Progress::new(prerequisites.len() + objects.len());
         progress.run(client, prerequisites, &mut etags).await?;
 
         if installs_licenses {
@@ -147,12 +143,11 @@ impl Apply {
             objects = replanned.steps;
             // The earlier etags take precedence, so that a change since the plan was shown is still detected.
             etags = current.etags.into_iter().chain(etags).collect();
-            progress.total = progress.done + objects.len();
+            progress.set_remaining(objects.len());
         }
 
         progress.run(client, objects, &mut etags).await?;
-        progress.bar.finish_and_clear();
-        print::say(&format!("applied {}", counted(progress.done as u64, "step")));
+        progress.finish();
         if changes_settings {
             warnings::backup_schedule(client).await;
         }
@@ -256,63 +251,5 @@ async fn try_out(client: &Client, current: &ClusterState, new: &NewLicense) -> R
         Ok(_) | Err(ClientError::Refused { status: 403, .. }) => Ok(()),
         Err(ClientError::Refused { error, .. }) => Err(fault(&["licenses", &new.file], error.message).into()),
         Err(error) => Err(error.into()),
-    }
-}
-
-fn show(context: &Context, steps: &[&Step]) -> Result<(), Failure> {
-    const COLUMNS: [Field; 4] = [
-        ("ACTION", "/action", print::Kind::Plain),
-        ("KIND", "/kind", print::Kind::Plain),
-        ("NAME", "/name", print::Kind::Plain),
-        ("CHANGES", "/changes", print::Kind::Plain),
-    ];
-    if steps.is_empty() {
-        print::say("nothing to change");
-    }
-    context.out.either(&json!({ "steps": steps }), || {
-        let row = |[action, kind, name, changes]: [String; 4]| json!({ "action": action, "kind": kind, "name": name, "changes": changes });
-        let rows: Vec<Value> = steps.iter().map(|step| row(step.words())).collect();
-        if rows.is_empty() && context.out.is_table() { String::new() } else { context.out.table(&rows, &COLUMNS) }
-    })
-}
-
-struct Progress {
-    bar: indicatif::ProgressBar,
-    done: usize,
-    total: usize,
-}
-
-impl Progress {
-    /// Sends each step as a conditional write, on the version that was read or that the previous step returned.
-    async fn run(&mut self, client: &Client, steps: Vec<Step>, etags: &mut Etags) -> Result<(), Failure> {
-        self.bar.set_length(self.total as u64);
-        for step in steps {
-            let object = (step.kind, step.name.clone());
-            let request = match etags.remove(&object) {
-                Some(etag) => step.request.clone().if_match(Some(&etag)),
-                None => step.request.clone(),
-            };
-            let reply = client.send(request).await.and_then(|reply| reply.json());
-            let reply = reply.map_err(|error| self.stopped(&step, error.into()))?;
-
-            etags.extend(reply["etag"].as_str().map(|etag| (object, etag.to_owned())));
-            self.done += 1;
-            self.bar.inc(1);
-            if self.bar.is_hidden() && self.done.is_multiple_of(STEPS_PER_LINE) {
-                print::say(&format!("{} of {} steps", self.done, self.total));
-            }
-        }
-        Ok(())
-    }
-
-    fn stopped(&self, step: &Step, failure: Failure) -> Failure {
-        self.bar.finish_and_clear();
-        let left = self.total - self.done;
-        print::say(&format!(
-            "stopped at \"{}\": {} completed, {left} remaining; run the command again to continue",
-            step.title(),
-            self.done
-        ));
-        failure
     }
 }

@@ -8,6 +8,7 @@ mod accounts;
 mod apply;
 mod bindings;
 mod current;
+mod execute;
 mod file;
 mod inputs;
 mod oidc;
@@ -16,10 +17,12 @@ mod plan;
 mod pools;
 mod seats;
 mod settings;
+mod splunk;
 mod step;
 mod values;
 
 use clap::Subcommand;
+pub(super) use splunk::Import as PoolImport;
 
 use super::print::plain;
 use super::{Context, Failure};

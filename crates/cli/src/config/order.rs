@@ -100,7 +100,7 @@ pub(super) fn missing_right<'a>(current: &ClusterState, steps: impl IntoIterator
             Kind::Keys => Right::ManageTrust,
             Kind::Licenses => Right::InstallLicenses,
             Kind::Roles | Kind::Users | Kind::UserGroups => Right::ManageUsers,
-            Kind::Pools => Right::EditPools,
+            Kind::Pools | Kind::Slaves => Right::EditPools,
             Kind::Seats => Right::ManageSeats,
         };
         if !current.rights.contains(needs.name()) {

@@ -28,6 +28,8 @@ pub(super) enum Kind {
     #[value(alias = "user-groups")]
     UserGroups,
     Pools,
+    #[value(skip)]
+    Slaves,
     Seats,
 }
 

@@ -25,6 +25,7 @@ use super::print::{self, Field, Kind, format_cell};
 use super::search::Search;
 use super::{Context, Failure, Response, labels};
 use crate::accounting::adjustment::{with_billed, with_reported};
+use crate::config::PoolImport;
 use crate::list_edit::{LISTS, ListMode};
 use crate::warnings::{self, Object};
 
@@ -39,6 +40,7 @@ Examples:
   quartermaster pool edit web --slave web-3 --append
   quartermaster pool edit web --quota 400GB --replay 30d
   quartermaster pool edit web --close-at 95% --warn-only
+  quartermaster pool import pools.json peers.json
   quartermaster pool open web --until 2h
   quartermaster pool show web -o json
   quartermaster pool delete web";
@@ -116,6 +118,8 @@ pub(super) enum PoolCommand {
         #[command(flatten)]
         replay: Replay,
     },
+    /// Mirror the pools and the indexers' names of a Splunk license master
+    Import(PoolImport),
     /// Keep a pool's gate open for a while, even if its budget is spent
     Open(Open),
     /// Delete a pool
@@ -186,6 +190,7 @@ impl PoolCommand {
                 let out = context.out.of(columns::POOLS).if_empty("no pools found");
                 if out.is_table() { out.list(&with_billed(pools), &TABLE_COLUMNS) } else { out.list(&pools, &COLUMNS) }
             }
+            PoolCommand::Import(import) => Box::pin(import.run(context, &client)).await,
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
                 let GateSettings { near_at, close_at, warn_only } = gate.into_settings();

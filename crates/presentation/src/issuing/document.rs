@@ -24,16 +24,10 @@ pub(super) struct Document {
 }
 
 pub(super) fn parse(text: &str) -> Result<Document, String> {
-    let text = text.trim_end_matches(|letter: char| letter == '\0' || letter.is_whitespace()).trim_start();
+    let text = body(text)?;
     match text.chars().next() {
-        None => Err("the input is empty; if it comes from a request, that request has failed".to_owned()),
         Some('<') => from_xml(text),
-        Some('{' | '[') => match json::parse(text.as_bytes()) {
-            Ok(value) => from_json(&value),
-            Err(error) if error.is_eof() => Err(format!("the JSON is truncated: {error}")),
-            Err(error) => Err(format!("invalid JSON: {error}")),
-        },
-        _ if text.starts_with("HTTP/") => Err("the input begins with HTTP headers; save only the body".to_owned()),
+        Some('{' | '[') => from_json(&parse_json(text)?),
         _ if foreign::contains_vendor_document(text) => Err(OTHER_TEXT.to_owned()),
         _ if text.contains("LICENSE START") => Err(OPAQUE_REDIS.to_owned()),
         _ if text.contains(foreign::OWN_MARK) => Err(OWN_FILE.to_owned()),
@@ -41,12 +35,40 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
     }
 }
 
-fn from_xml(text: &str) -> Result<Document, String> {
-    let lowercase = text.to_ascii_lowercase();
-    if ["<html", "<!doctype html"].iter().any(|tag| lowercase.contains(tag)) {
-        return Err("this is a web page, such as an error or login page; check the URL and the credentials".to_owned());
+/// Returns the entries of one of Splunk's lists in JSON, or the reason why the text is not all of such a list.
+pub fn splunk_entries(text: &str) -> Result<Vec<Value>, String> {
+    let text = body(text)?;
+    if text.starts_with('<') {
+        let is_error = atom::parse(text).is_ok_and(|xml| xml.root_element().has_tag_name("response"));
+        return Err(
+            if is_error { ERROR_RESPONSE } else { "this is XML; add output_mode=json to the request" }.to_owned()
+        );
     }
+    whole_list(&parse_json(text)?, "entries").map(<[Value]>::to_vec)
+}
 
+/// Trims an input, and refuses what a failed request leaves behind.
+fn body(text: &str) -> Result<&str, String> {
+    let text = text.trim_end_matches(|letter: char| letter == '\0' || letter.is_whitespace()).trim_start();
+    let is_html = || ["<html", "<!doctype html"].iter().any(|tag| text.to_ascii_lowercase().contains(tag));
+    let problem = match text {
+        "" => "the input is empty; if it comes from a request, that request has failed",
+        _ if text.starts_with("HTTP/") => "the input begins with HTTP headers; save only the body",
+        _ if text.starts_with('<') && is_html() => {
+            "this is a web page, such as an error or login page; check the URL and the credentials"
+        }
+        _ => return Ok(text),
+    };
+    Err(problem.to_owned())
+}
+
+fn parse_json(text: &str) -> Result<Value, String> {
+    json::parse(text.as_bytes()).map_err(|error| {
+        if error.is_eof() { format!("the JSON is truncated: {error}") } else { format!("invalid JSON: {error}") }
+    })
+}
+
+fn from_xml(text: &str) -> Result<Document, String> {
     let document = atom::parse(text)?;
     match document.root_element().tag_name().name() {
         "feed" => from_splunk_list(&atom::to_json(document.root_element())),
@@ -104,14 +126,27 @@ fn from_object(value: &Value) -> Result<VendorLicense, String> {
     Ok(VendorLicense { format, fields: fields.clone() })
 }
 
-fn from_splunk_list(list: &Value) -> Result<Document, String> {
+/// Returns the entries of Splunk's response, unless it is an error or one page of a longer list. `noun` names them.
+fn whole_list<'a>(list: &'a Value, noun: &str) -> Result<&'a [Value], String> {
     let entries = list["entry"].as_array().map_or(&[][..], Vec::as_slice);
-    if list["messages"].as_array().into_iter().flatten().any(|message| message["type"] == "ERROR") {
+    let messages = list["messages"].as_array().map_or(&[][..], Vec::as_slice);
+    let has_only_messages = list["entry"].is_null() && !messages.is_empty();
+    if has_only_messages || messages.iter().any(|message| message["type"] == "ERROR") {
         return Err(ERROR_RESPONSE.to_owned());
     }
 
+    // Splunk returns 30 entries by default.
+    if let Some(total) = list["paging"]["total"].as_u64()
+        && total > entries.len() as u64
+    {
+        return Err(format!("this page has only {} of {total} {noun}; request all with count=0", entries.len()));
+    }
+    Ok(entries)
+}
+
+fn from_splunk_list(list: &Value) -> Result<Document, String> {
     let mut licenses = Vec::new();
-    for entry in entries {
+    for entry in whole_list(list, "licenses")? {
         let fields: Map<String, Value> = entry["content"].as_object().cloned().unwrap_or_default();
         if !fields.contains_key("license_hash") {
             return Err(
@@ -119,13 +154,6 @@ fn from_splunk_list(list: &Value) -> Result<Document, String> {
             );
         }
         licenses.push(VendorLicense { format: Format::Splunk, fields });
-    }
-
-    // Splunk returns 30 entries by default.
-    if let Some(total) = list["paging"]["total"].as_u64()
-        && total > entries.len() as u64
-    {
-        return Err(format!("this page has only {} of {total} licenses; request all with count=0", entries.len()));
     }
     Ok(Document { licenses, lists_all: Some(Format::Splunk) })
 }

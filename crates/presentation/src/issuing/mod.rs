@@ -15,6 +15,7 @@ mod refusals;
 mod terms;
 mod unsigned;
 
+pub use document::splunk_entries;
 pub use foreign::is_foreign;
 pub use input::{Input, Skipped};
 pub use original::{Original, can_renew};
