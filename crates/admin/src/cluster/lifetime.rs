@@ -11,7 +11,7 @@ use crate::exit::failure;
 
 #[derive(Debug, Args)]
 pub(super) struct Lifetime {
-    /// Lifetime of the new certificates, such as 825d, or `max` for that of the CA; later commands keep it [default: max]
+    /// Lifetime of the new certificates, from 3d up to `max` for that of the CA [default: the last one given, or max]
     #[arg(long, value_name = "TIME", value_parser = |text: &str| ValidFor::try_from(text.to_owned()))]
     valid_for: Option<ValidFor>,
 }

@@ -75,8 +75,8 @@ impl Import {
             say(&plain(&format!("error: {problem}")));
         }
         Err(Failure::refused(plain(last)).hint(
-            "this does not hold up the rest of the import; if a stack or its quota is missing, first copy Splunk's \
-             licenses with `license issue --from`",
+            "this does not hold up the rest of the import. If a stack lacks quota, copy Splunk's licenses with `license \
+             issue --from`, or delete a pool that Splunk no longer has",
         ))
     }
 }
