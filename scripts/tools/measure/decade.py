@@ -169,7 +169,7 @@ class Site:
 
         def has_backup() -> bool | Pending:
             backups = self.read("cluster")["backups"]
-            return backups.get("last_good", {}).get("ended", "").startswith(today) or Pending(backups)
+            return (backups["last_good"] or {}).get("ended", "").startswith(today) or Pending(backups)
 
         today = f"{self.clock.now():%F}"
         wait_until(f"there is a backup of {today}", has_backup)
@@ -177,10 +177,9 @@ class Site:
 
     def compare_with_ledger(self, year: int) -> None:
         last_day = min(date(year, 12, 31), self.clock.now().date())
-        statement = self.read(f"statement?from={year}-01-01&to={last_day}")
-        billed = sum(pool["used_bytes"] for pool in statement["pools"])
-        expect_equal(billed, self.bytes_by_year[year], f"the bytes of {year}")
-        checkouts = sum(seats["checkouts"] for seats in statement["seats"])
+        period = f"from={year}-01-01&to={last_day}"
+        expect_equal(self.read(f"statement?{period}")["used_bytes"], self.bytes_by_year[year], f"the bytes of {year}")
+        checkouts = sum(day["granted"] for day in self.read(f"seats/review/history?{period}")["items"])
         expect_equal(checkouts, self.jobs_by_year[year], f"the jobs of {year}")
 
     def print_sizes(self) -> None:
@@ -204,7 +203,7 @@ class Site:
         # The administrator returns, with nothing but the operator directory.
         self.shell(manual.commands("operate/install.md", "quartermaster login"), "admin")
         self.shell("quartermaster journal verify", "admin")
-        newest = max(self.home.glob("backups-*/*.backup"), key=lambda file: file.name)
+        newest = max(self.home.glob("backups-*/*.backup"), key=lambda file: file.stat().st_mtime)
         self.shell(f"quartermaster backup verify {newest} --ca ca.pem")
         made = json.loads(self.shell(f"quartermaster backup inspect {newest} -o json").stdout)["time"]
         expect_equal(made[:10], self.clock.now().date().isoformat(), "the day of the newest backup, which verifies", show=True)
