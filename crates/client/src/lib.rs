@@ -94,6 +94,7 @@ mod past;
 mod proof;
 mod proxy;
 mod request;
+mod request_clock;
 mod seat;
 mod send;
 mod server_name;

@@ -22,6 +22,7 @@ use super::discovery::{MemberSearch, NODES_HEADER, Responder, node_urls};
 use super::environment::Failure;
 use super::http::read_body;
 use super::past::OUTDATED;
+use super::request_clock::RequestClock;
 use super::{
     ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, Attempt, AttemptKind, CONNECT_TIMEOUT, Client, ClientError,
     Credential, MAX_RESPONSE_BYTES, NextReading, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
@@ -31,9 +32,6 @@ use super::{
 const MIN_BACKOFF: Duration = Duration::from_millis(25);
 /// Maximum delay between rounds. An election takes less time than this.
 const MAX_BACKOFF: Duration = Duration::from_millis(800);
-/// No attempt is started with less time left than this. It would probably time out, and leave the outcome of a write
-/// unknown.
-const MIN_TIME_LEFT: Duration = Duration::from_millis(50);
 /// Minimum timeout of an attempt when the remaining time is divided among the nodes. With less, even a healthy node
 /// might not respond in time.
 const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
@@ -161,9 +159,7 @@ impl Client {
         let mut members = MemberSearch::new(self, request);
         let members_first = members.probe_if_failing_over().await;
 
-        let mut begin = Instant::now();
-        let mut deadline = begin + self.inner.timeout + request.long_poll;
-
+        let mut clock = RequestClock::start(self.inner.timeout, request);
         let mut attempts = AttemptLog::default();
         // A node at which connecting has timed out gets more time in the next round.
         let mut is_slow = vec![false; self.inner.nodes.len()];
@@ -172,22 +168,28 @@ impl Client {
             attempts.round = Round::default();
             let maybe_done_earlier = *maybe_done;
             if members_first
-                && let Some(result) = self.try_members(&mut members, request, deadline, &mut attempts, maybe_done).await
+                && let Some(result) =
+                    self.try_members(&mut members, request, &mut clock, &mut attempts, maybe_done).await
             {
                 return result;
             }
 
             for (position, node) in self.node_order().enumerate() {
                 // The members that went first may have used up the time.
-                if attempts.round.members > 0 && Instant::now() + MIN_TIME_LEFT >= deadline {
+                if attempts.round.members > 0 && !clock.has_time() {
                     break;
                 }
 
                 let is_last = position + 1 == self.inner.nodes.len();
-                let extra_time =
-                    if is_slow[node] { self.extra_connect_time(begin, &attempts, is_last) } else { Duration::ZERO };
-                let until = || deadline.min(self.attempt_deadline(request, deadline, is_last) + extra_time);
+                let extra_time = if is_slow[node] {
+                    self.extra_connect_time(clock.begin, &attempts, is_last)
+                } else {
+                    Duration::ZERO
+                };
+                let until = || clock.deadline.min(self.attempt_deadline(request, clock.deadline, is_last) + extra_time);
+                let started = Instant::now();
                 let result = self.resolve_and_try(node, request, CONNECT_TIMEOUT + extra_time, until).await;
+                clock.refund_wait(started, &result);
                 is_slow[node] = matches!(result, Err(Failure::ConnectTimedOut(_)));
 
                 let url = display_url(&self.inner.nodes[node]);
@@ -200,7 +202,7 @@ impl Client {
                     members.end_failover();
                     return result;
                 }
-                if Instant::now() + MIN_TIME_LEFT >= deadline {
+                if !clock.has_time() {
                     // The time is up. Start the next request at the following node, which may not have had its turn.
                     self.prefer((node + 1) % self.inner.nodes.len());
                     break;
@@ -208,15 +210,14 @@ impl Client {
             }
 
             members.begin_failover();
-            if Instant::now() + MIN_TIME_LEFT < deadline {
+            if clock.has_time() {
                 // Stop the request's clock during the probes, so that unreachable members take no time away from the
                 // configured nodes.
-                let waited = members.probe().await;
-                begin += waited;
-                deadline += waited;
+                clock.refund(members.probe().await);
             }
             if !members_first
-                && let Some(result) = self.try_members(&mut members, request, deadline, &mut attempts, maybe_done).await
+                && let Some(result) =
+                    self.try_members(&mut members, request, &mut clock, &mut attempts, maybe_done).await
             {
                 return result;
             }
@@ -229,21 +230,32 @@ impl Client {
                 return result;
             }
 
-            // An overloaded node closes connections before it knows who is calling, so clients must set the priorities.
-            // Agents' reports (the only requests that set `left`) can wait and give up here, while all others keep
-            // trying.
-            let has_slow_node = is_slow.contains(&true);
-            if attempts.is_overloaded() && request.left.is_some() && !has_slow_node {
-                return Err(ClientError::NotServed { tried: attempts.last, retry_after: Some(OVERLOAD_PAUSE) });
-            }
-
-            let wait = self.jittered(pause).max(attempts.round.retry_after.unwrap_or_default());
-            if self.is_hopeless(&attempts, has_slow_node, begin) || !self.has_time_for_round(request, begin, wait) {
+            let Some(wait) = self.next_pause(request, &attempts, is_slow.contains(&true), &clock, pause)? else {
                 return Err(attempts.give_up(members));
-            }
+            };
             sleep(wait).await;
             pause = (pause * 2).min(MAX_BACKOFF);
         }
+    }
+
+    /// Returns the pause before the next round, or `None` if there is none.
+    fn next_pause(
+        &self,
+        request: &Request,
+        attempts: &AttemptLog,
+        has_slow_node: bool,
+        clock: &RequestClock,
+        backoff: Duration,
+    ) -> Result<Option<Duration>, ClientError> {
+        // An overloaded node closes connections before it knows who is calling, so clients must set the priorities.
+        // Agents' reports (the only requests that set `left`) can wait and give up here, while all others keep trying.
+        if attempts.is_overloaded() && request.left.is_some() && !has_slow_node {
+            return Err(ClientError::NotServed { tried: attempts.last.clone(), retry_after: Some(OVERLOAD_PAUSE) });
+        }
+
+        let pause = self.jittered(backoff).max(attempts.round.retry_after.unwrap_or_default());
+        Ok((!self.is_hopeless(attempts, has_slow_node, clock.begin) && clock.has_time_for_round(pause))
+            .then_some(pause))
     }
 
     /// Returns true if another round would fail like the last one.
@@ -258,31 +270,26 @@ impl Client {
         !attempts.connected && !attempts.round.is_resolving && begin.elapsed() >= patience
     }
 
-    /// Returns true if a request that started at `begin` has time for another round after `wait`.
-    fn has_time_for_round(&self, request: &Request, begin: Instant, wait: Duration) -> bool {
-        // A node may take a long time to prepare a download, but that extra time is not spent on retries.
-        let long_poll = if request.is_download { Duration::ZERO } else { request.long_poll };
-        Instant::now() + wait + MIN_TIME_LEFT < begin + self.inner.timeout + long_poll
-    }
-
     /// Makes one attempt at each member that has passed its probe, and returns the request's result if one decides it.
     async fn try_members(
         &self,
         members: &mut MemberSearch,
         request: &Request,
-        deadline: Instant,
+        clock: &mut RequestClock,
         attempts: &mut AttemptLog,
         maybe_done: &mut bool,
     ) -> Option<Result<DetailedReply, ClientError>> {
         let mut position = 0;
-        while Instant::now() + MIN_TIME_LEFT < deadline
+        while clock.has_time()
             && let Some(member) = members.confirmed(position)
         {
             let node = display_url(&member.inner.nodes[0]);
             // Another member may pass its probe at any time, so this one must leave time for it.
             let is_last = false;
-            let until = || self.attempt_deadline(request, deadline, is_last);
+            let until = || self.attempt_deadline(request, clock.deadline, is_last);
+            let started = Instant::now();
             let result = Box::pin(member.resolve_and_try(0, request, CONNECT_TIMEOUT, until)).await;
+            clock.refund_wait(started, &result);
             match &result {
                 Ok(response) => {
                     self.learn_from_headers(&response.headers, Responder::Member);
