@@ -51,7 +51,7 @@ use offload::Offload;
 pub use pipeline::consistency;
 use pipeline::serve;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_replica::{Replica, View, metrics};
+use quartermaster_replica::{Page, Replica, Unavailable, View, metrics};
 use quartermaster_system::identity::CurrentSigner;
 use rejected_writes::RejectedWrites;
 use request::{Body, Head, Request};
@@ -59,6 +59,7 @@ use request_metrics::RequestMetrics;
 use response::Response;
 use router::{Handler, PathParams, Route, Router, Template};
 pub use submit::{MAX_IDEMPOTENCY_KEY_BYTES, Preview, idempotency_key, submit};
+use tokio_util::sync::CancellationToken;
 
 use crate::auth::oidc::Providers;
 use crate::auth::{Access, AuthError, Caller, Credentials};
@@ -116,6 +117,8 @@ pub struct Context {
     /// the remaining ones.
     pub last_reserve: shedding::LastReserve,
     pub nuix_renewals: nuix::Renewals,
+    /// Cancelled when the node stops. This ends the requests that wait, so that they do not delay it.
+    pub stopping: CancellationToken,
 }
 
 impl Context {
@@ -136,6 +139,7 @@ impl Context {
             audit_scan_lock: Arc::default(),
             last_reserve: shedding::LastReserve::default(),
             nuix_renewals: nuix::Renewals::default(),
+            stopping: CancellationToken::new(),
         }
     }
 
@@ -143,6 +147,12 @@ impl Context {
     #[must_use]
     pub fn with_license_folder(self, license_folder: Option<PathBuf>) -> Context {
         Context { license_folder, ..self }
+    }
+
+    /// Waits until the journal has a record after this position, or the node stops, for `wait` at most.
+    pub(crate) async fn wait_for_record(&self, after: u64, wait: Duration) -> Result<(), Unavailable> {
+        let record = self.replica.journal(Page { after, limit: 1 }, wait);
+        self.stopping.run_until_cancelled(record).await.transpose().map(drop)
     }
 
     /// Returns the site id that vendors bind licenses to, or `None` if this node has no cluster certificate.

@@ -16,7 +16,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand, Session, cover};
 use quartermaster_core::domain::state::State;
-use quartermaster_replica::{Consistency, Page, Reply, Unavailable};
+use quartermaster_replica::{Consistency, Reply, Unavailable};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -182,14 +182,14 @@ async fn wait_until_ended(call: &Call, session: u64) -> Result<()> {
         // The last read starts when the wait ends, so it needs a later deadline.
         let view = call.cx.replica.view(Consistency::Linearizable, until + FORCED_LOGOUT_WAIT).await?;
         let remaining = until.saturating_duration_since(Instant::now());
-        if !is_open(&view.state, session) || remaining.is_zero() {
+        if !is_open(&view.state, session) || remaining.is_zero() || call.cx.stopping.is_cancelled() {
             return Ok(());
         }
 
         // Wait for the next record, which may end the session.
         let after = view.state.heads.seq;
         drop(view);
-        call.cx.replica.journal(Page { after, limit: 1 }, remaining).await?;
+        call.cx.wait_for_record(after, remaining).await?;
         // The journal's wait can end early. The sleep keeps that from becoming a busy loop.
         tokio::time::sleep(POLL_INTERVAL).await;
     }

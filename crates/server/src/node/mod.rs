@@ -298,6 +298,7 @@ async fn task_failure(tasks: &mut Tasks, listeners: &mut [Listener]) -> NodeErro
 /// Stops the listeners, waits for running requests, then stops the replica.
 async fn shut_down(config: &NodeConfig, listeners: Vec<Listener>, context: &Context) {
     tokio::time::sleep(config.shutdown_delay).await;
+    context.stopping.cancel();
     futures_util::future::join_all(listeners.into_iter().map(Listener::stop)).await;
     token_use::finish(context).await;
     context.replica.stop().await;

@@ -131,7 +131,7 @@ pub(in crate::native) async fn list(call: &mut Call) -> Result {
         let wait =
             if page.records.is_empty() { until.saturating_duration_since(Instant::now()) } else { Duration::ZERO };
         let read = read_next_chunk(call, &filter, &mut page, wait).await?;
-        let waiting = page.records.is_empty() && Instant::now() < until;
+        let waiting = page.records.is_empty() && Instant::now() < until && !call.cx.stopping.is_cancelled();
         if page.is_done() || (read == 0 && !waiting) {
             return Ok(Response::ok(&page));
         }
@@ -216,14 +216,15 @@ async fn read_next_chunk(call: &mut Call, filter: &Filter, page: &mut PageBuilde
     // If no record is returned, `searched_to` is the position up to which there is none, so the cursor can skip there.
     let (stored, searched_to) = if page.next >= last {
         (Vec::new(), last)
-    } else if filter.is_audit_only {
-        // Reading audit records cannot wait, so first wait for a record of any kind.
-        if !wait.is_zero() {
-            call.cx.replica.journal(Page { limit: 1, ..chunk }, wait).await?;
-        }
-        call.cx.replica.audit_records(chunk).await?
     } else {
-        (call.cx.replica.journal(chunk, wait).await?, page.next)
+        if !wait.is_zero() {
+            call.cx.wait_for_record(page.next, wait).await?;
+        }
+        if filter.is_audit_only {
+            call.cx.replica.audit_records(chunk).await?
+        } else {
+            (call.cx.replica.journal(chunk, Duration::ZERO).await?, page.next)
+        }
     };
     if stored.is_empty() {
         page.next = page.next.max(searched_to.min(last));

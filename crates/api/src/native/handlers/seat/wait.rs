@@ -6,7 +6,7 @@
 //! 1. [`wait()`] returns at once after the renewal. A client that expects a long poll then asks again immediately.
 //! 2. [`admit`] sees that the entry was just renewed, and rejects the request with a time at which to retry.
 //!
-//! Early successes alone would make such a client spin, and errors alone would make version 0.2 give up.
+//! Early successes alone would make such a client spin, and errors alone would leave its entry without a renewal.
 
 use std::time::Duration;
 
@@ -55,7 +55,8 @@ pub(in crate::native) async fn wait(call: &Call, view: View, id: u64, wait: Dura
     let is_job = is_job_login(&view.state, call.caller().actor.credential);
     // Holding the view would keep an old state in memory for each waiting request.
     drop(view);
-    let _timed_out = timeout(wait.min(lease / 2), call.cx.replica.wait_while_queued(id)).await;
+    let queued = call.cx.stopping.run_until_cancelled(call.cx.replica.wait_while_queued(id));
+    let _timed_out = timeout(wait.min(lease / 2), queued).await;
 
     let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     match check_caller_again(call, &view).await {
