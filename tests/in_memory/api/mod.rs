@@ -7,6 +7,7 @@ mod attention;
 mod attention_histories;
 mod attention_levels;
 mod attention_metrics;
+mod audit_trail;
 mod backup_right;
 mod bill_changes;
 mod changes;

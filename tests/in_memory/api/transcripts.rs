@@ -50,7 +50,7 @@ fn dialects() -> impl Iterator<Item = PathBuf> {
     entries(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_memory/api/transcripts")).filter(|path| path.is_dir())
 }
 
-fn cluster_for(dialect: &Path, rules: Rules) -> Cluster {
+pub(super) fn cluster_for(dialect: &Path, rules: Rules) -> Cluster {
     let cluster = Cluster::under(rules);
     if dialect.ends_with("elastic") {
         cluster.begin();
@@ -73,7 +73,7 @@ fn every_transcript_still_reads_the_same() {
 
 /// Returns each transcript with its dialect's folder. Together, they have every route that writes: the last one has a
 /// request for each route that the files lack, most of which are aliases.
-fn every_write() -> Vec<(PathBuf, String)> {
+pub(super) fn every_write() -> Vec<(PathBuf, String)> {
     let files =
         dialects().flat_map(|dialect| entries(&dialect)).filter(|file| file.extension().is_some_and(|it| it == "http"));
     let read =
@@ -138,7 +138,7 @@ async fn an_anonymous_report_names_no_user_whatever_the_journal_contains() {
 }
 
 /// Returns true if a request line has a route's method, and a path that fits its template.
-fn is_for_route(request: &str, method: &str, template: &str) -> bool {
+pub(super) fn is_for_route(request: &str, method: &str, template: &str) -> bool {
     let words: Vec<&str> = request.split([' ', '?']).collect();
     let fits = |(found, expected): (&str, &str)| found == expected || expected.starts_with('{');
     let (path, template) = (words[1].split('/'), template.split('/'));
@@ -147,8 +147,7 @@ fn is_for_route(request: &str, method: &str, template: &str) -> bool {
 
 /// If `lags` is true, each write goes to a node that has not yet applied the previous change.
 async fn play(cluster: Cluster, transcript: &str, lags: bool) -> Playback {
-    let previous = lags.then(|| cluster.in_memory.view());
-    let mut player = Player { cluster, previous, token: String::new(), functions: Vec::new(), exchanges: Vec::new() };
+    let mut player = Player::new(cluster, lags);
     let mut text = String::new();
     for block in transcript.split_inclusive("===\n") {
         text.push_str(&player.play(block.trim_suffix("===\n")).await);
@@ -156,18 +155,23 @@ async fn play(cluster: Cluster, transcript: &str, lags: bool) -> Playback {
     Playback { text, exchanges: player.exchanges }
 }
 
-struct Player {
-    cluster: Cluster,
+pub(super) struct Player {
+    pub(super) cluster: Cluster,
     /// The view from before the latest change, if the node lags.
     previous: Option<View>,
     token: String,
     functions: Vec<String>,
-    exchanges: Vec<Exchange>,
+    pub(super) exchanges: Vec<Exchange>,
 }
 
 impl Player {
+    pub(super) fn new(cluster: Cluster, lags: bool) -> Player {
+        let previous = lags.then(|| cluster.in_memory.view());
+        Player { cluster, previous, token: String::new(), functions: Vec::new(), exchanges: Vec::new() }
+    }
+
     /// Sends one block's request; returns the block with the actual reply.
-    async fn play(&mut self, block: &str) -> String {
+    pub(super) async fn play(&mut self, block: &str) -> String {
         let request = block.split("---\n").next().unwrap_or("");
         if request.trim().is_empty() {
             return request.to_owned();

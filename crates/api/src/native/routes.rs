@@ -604,22 +604,22 @@ pub static ROUTES: &[Route] = &[
     .integer_id()
     .operation("revokeTicket", "Revoke an unused ticket"),
     async_route("POST", "/api/v1/cluster/members/{id}/promote", MANAGE_CLUSTER, |call| {
-        Box::pin(cluster::promote(call))
+        Box::pin(cluster::members::promote(call))
     })
     .integer_id()
     .operation("promote", "Promote a caught-up learner to a voter").stale_view()
     .response(one::<schema::Cluster>()),
-    async_route("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::update_member(call)))
+    async_route("PATCH", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| Box::pin(cluster::members::update_member(call)))
         .integer_id()
         .operation("updateMember", "Change a member's addresses; omitted fields are unchanged").stale_view()
         .request(one::<schema::MemberAddresses>())
         .response(one::<schema::Cluster>()),
     async_route("DELETE", "/api/v1/cluster/members/{id}", MANAGE_CLUSTER, |call| {
-        Box::pin(cluster::remove_member(call))
+        Box::pin(cluster::members::remove_member(call))
     })
     .integer_id()
     .operation("removeMember", "Remove a member permanently; its id is never used again").stale_view(),
-    async_route("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::transfer_leader(call)))
+    async_route("POST", "/api/v1/cluster/leader", MANAGE_CLUSTER, |call| Box::pin(cluster::members::transfer_leader(call)))
         .operation("transferLeader", "Transfer leadership to a voter").stale_view()
         .request(one::<schema::NewLeader>())
         .response(one::<schema::Cluster>()),

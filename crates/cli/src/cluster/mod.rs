@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use quartermaster_client::types::{Cluster, MemberAddresses, MemberRole, NewLeader};
-use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_client::{Client, ClientError, Request, short_id};
 use quartermaster_presentation::address::{API_HINT, api_host, check_peer};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::furthest;
@@ -239,8 +239,10 @@ async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Fa
     let node = node_id(&client, node).await?;
     let deadline = Instant::now() + wait;
     let progress = print::spinner(format!("waiting for node {node} to catch up"));
+    // With one key, the journal shows the later attempts as repetitions of the first.
+    let request = Request::promote_member(node).key(short_id::random());
     loop {
-        match client.send(Request::promote_member(node)).await {
+        match client.send(request.clone()).await {
             Ok(reply) => {
                 progress.finish_and_clear();
                 return context.out.either(&reply.json()?, || format!("node {node} is a voter\n"));

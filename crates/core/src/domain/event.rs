@@ -13,7 +13,7 @@ use super::accounting::correction::UsageCorrected;
 use super::accounting::notice::NoticeEvent;
 use super::accounting::settlement::SettleUsage;
 use super::cluster::backup::BackupEvent;
-use super::cluster::node::{NodeAddress, Ticket};
+use super::cluster::node::{NodeAddress, NodeRequest, Ticket};
 use super::cluster::policy::{Choice, Policy};
 use super::cluster::restore::RestoreCluster;
 use super::cluster::settings::Settings;
@@ -257,6 +257,8 @@ pub enum Event {
     EstimatesDropped(Box<UsageCorrected>),
     /// A node was marked as a standby, or its mark was cleared.
     StandbySet { node: u64, is_standby: bool },
+    /// A user asked for a change of a member.
+    NodeChangeRequested(Box<NodeRequest>),
 }
 
 /// A usage report and its result.

@@ -124,6 +124,7 @@ fn decide_command<'a>(
         Command::Ticket(TicketCommand::Revoke { node }) => cluster::node::revoke_ticket(state, *node),
         Command::Node(NodeCommand::Join(join)) => cluster::node::join(state, join),
         Command::Node(NodeCommand::EndStandby { node }) => Ok(cluster::node::end_standby(state, *node)),
+        Command::Node(NodeCommand::Request { node, change }) => cluster::node::request(state, *node, change),
         Command::Node(NodeCommand::Remove { node }) => cluster::node::remove(state, *node),
         Command::Node(NodeCommand::Update { node, address }) => cluster::node::update(state, *node, address),
         Command::Mark => Ok(vec![Event::StateMarked]),
@@ -220,7 +221,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::StandbySet { node, is_standby } => cluster::node::standby_set(state, *node, *is_standby),
         Event::NodeRemoved { node } => cluster::node::removed(state, *node),
         Event::DaySettled { day, totals } => accounting::withdrawal::day_settled(state, *day, totals),
-        Event::StateMarked => {}
+        Event::StateMarked | Event::NodeChangeRequested(_) => {}
         Event::Seat(event) => seat::evolve(state, event),
         Event::UserGroupPut { name, roles } => account::user_group::put_roles(state, name, roles),
         Event::UserGroupMembers { name, joined, left } => account::user_group::members_moved(state, name, joined, left),

@@ -93,6 +93,9 @@ impl Event {
             Event::NodeJoined { node, address } => {
                 Objects::from([(Main, Object::Label(&address.name)), (Context, Object::Node(*node))])
             }
+            Event::NodeChangeRequested(request) => {
+                Objects::from([(Main, Object::Label(&request.name)), (Context, Object::Node(request.node))])
+            }
             Event::NodeRemoved { node } | Event::StandbySet { node, .. } => {
                 Objects::from([(Affected, Object::Node(*node))])
             }

@@ -340,5 +340,7 @@ predicates! {
         changes_license_keys,
         /// A rescue signs a notice, which stops the old cluster's nodes. They report how long their majority has worked.
         announces_rescues,
+        /// A request to promote, move or remove a node, or to make it the leader, is recorded before it is carried out.
+        records_node_requests,
     }
 }

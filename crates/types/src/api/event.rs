@@ -59,6 +59,8 @@ events! {
     NodeJoined { node: u64, name: String, peer: String, api: String }
     /// A node was removed permanently.
     NodeRemoved { node: u64 }
+    /// A user asked for a `promotion`, a `move` to new addresses, a `removal`, or a `transfer` of leadership to a node.
+    NodeChangeRequested { node: u64, name: String, change: String, peer: Option<String>, api: Option<String> }
     /// A node was marked as a standby, or its mark was cleared.
     StandbySet { node: u64, standby: bool }
     /// The backup schedule was changed.

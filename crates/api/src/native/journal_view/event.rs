@@ -6,6 +6,7 @@ use quartermaster_core::domain::account::user::{Token, User};
 use quartermaster_core::domain::accounting::acceptance::ReopenLosses;
 use quartermaster_core::domain::accounting::settlement::SettleUsage;
 use quartermaster_core::domain::cluster::backup::BackupEvent;
+use quartermaster_core::domain::cluster::node::NodeChange;
 use quartermaster_core::domain::event::{DayTotals, DayUse, Event, ReportCounted};
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::Name;
@@ -151,6 +152,21 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
             ApiEvent::NodeJoined { node, name: address.name.into(), peer: address.peer.into(), api: address.api.into() }
         }
         Event::StandbySet { node, is_standby } => ApiEvent::StandbySet { node, standby: is_standby },
+        Event::NodeChangeRequested(request) => {
+            let (change, peer, api) = match request.change {
+                NodeChange::Promotion => ("promotion", None, None),
+                NodeChange::Move { peer, api } => ("move", peer.map(Into::into), api.map(Into::into)),
+                NodeChange::Removal => ("removal", None, None),
+                NodeChange::Transfer => ("transfer", None, None),
+            };
+            ApiEvent::NodeChangeRequested {
+                node: request.node,
+                name: request.name.into(),
+                change: change.into(),
+                peer,
+                api,
+            }
+        }
         Event::NodeRemoved { node } => ApiEvent::NodeRemoved { node },
         Event::GapClosed { slave, epoch, range } => {
             ApiEvent::GapClosed { slave: slave.into(), epoch: epoch.into(), first: range.first, last: range.last }

@@ -98,6 +98,30 @@ pub enum NodeCommand {
     Update { node: u64, address: NodeAddress },
     /// Clears the mark of a standby that has become a voter. Since rules version 19.
     EndStandby { node: u64 },
+    /// Records who has asked for a change, which Raft then makes on behalf of the system. Since rules version 19.
+    Request { node: u64, change: NodeChange },
+}
+
+/// A change of a member that a user can ask for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NodeChange {
+    Promotion,
+    /// New addresses. `None` keeps the current one.
+    Move {
+        peer: Option<Name>,
+        api: Option<Name>,
+    },
+    Removal,
+    /// A transfer of leadership to the member.
+    Transfer,
+}
+
+/// A request for a change of a member. It does not say whether the change has succeeded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRequest {
+    pub node: u64,
+    pub name: Name,
+    pub change: NodeChange,
 }
 
 /// A request to join the cluster with a ticket.
@@ -200,6 +224,13 @@ pub(in crate::domain) fn joined(state: &mut State, node: u64, address: &NodeAddr
     let joined = state.nodes.by_id.get(&node).map_or(state.now, |member| member.joined);
     state.nodes.by_id.insert(node, Node { address: address.clone(), joined, removed: None });
     state.nodes.next = state.nodes.next.max(node + 1);
+}
+
+/// Records a request for a change. Whether the change is possible depends on Raft's state, so it is not decided here.
+pub(in crate::domain) fn request(state: &State, node: u64, change: &NodeChange) -> Result<Vec<Event>, Refusal> {
+    let member = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
+    let request = NodeRequest { node, name: member.address.name.clone(), change: change.clone() };
+    Ok(vec![Event::NodeChangeRequested(Box::new(request))])
 }
 
 /// Records a member's new addresses.

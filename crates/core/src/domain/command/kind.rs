@@ -228,4 +228,12 @@ kinds! {
         "Accepting the expiry of a license requires the `install_licenses` right.";
     CorrectUsage, "correct_usage", Audit,
         "A correction requires the `manage_cluster` right, and also `manage_trust` if it changes a slave's figure.";
+    RequestPromotion, "request_promotion", Audit,
+        "A request to change a member is recorded before it is carried out, so the change can still fail.";
+    RequestMove, "request_move", Audit,
+        "A request to change a member is recorded before it is carried out, so the change can still fail.";
+    RequestRemoval, "request_removal", Audit,
+        "A request to change a member is recorded before it is carried out, so the change can still fail.";
+    RequestTransfer, "request_transfer", Audit,
+        "A request to change a member is recorded before it is carried out, so the change can still fail.";
 }

@@ -85,13 +85,8 @@ impl RefusedRequest {
             Command::Ticket(TicketCommand::Create(create) | TicketCommand::CreateStandby(create)) => {
                 RefusedRequest::new("", &[(Word::TTL_MS, Some(create.ttl_ms))])
             }
-            Command::Ticket(TicketCommand::Revoke { node })
-            | Command::Node(
-                NodeCommand::Remove { node } | NodeCommand::Update { node, .. } | NodeCommand::EndStandby { node },
-            ) => RefusedRequest::new("", &[(Word::NODE, Some(*node))]),
-            Command::Node(NodeCommand::Join(join)) => {
-                RefusedRequest::new(&join.address.name, &[(Word::NODE, Some(join.node))])
-            }
+            Command::Ticket(TicketCommand::Revoke { node }) => RefusedRequest::new("", &[(Word::NODE, Some(*node))]),
+            Command::Node(command) => node(command),
             Command::Seat(command) => seat(command),
             Command::Job(command) => job(command),
             Command::SetPolicy { policy, .. } => RefusedRequest::new(policy.name(), &[]),
@@ -132,6 +127,16 @@ fn bytes(quota: Quota) -> Option<u64> {
     match quota {
         Quota::Max => None,
         Quota::Bytes(bytes) => Some(bytes),
+    }
+}
+
+fn node(command: &NodeCommand) -> RefusedRequest {
+    match command {
+        NodeCommand::Join(join) => RefusedRequest::new(&join.address.name, &[(Word::NODE, Some(join.node))]),
+        NodeCommand::Remove { node }
+        | NodeCommand::Update { node, .. }
+        | NodeCommand::EndStandby { node }
+        | NodeCommand::Request { node, .. } => RefusedRequest::new("", &[(Word::NODE, Some(*node))]),
     }
 }
 

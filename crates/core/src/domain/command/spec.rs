@@ -6,7 +6,7 @@ use crate::domain::account::oidc::OidcCommand;
 use crate::domain::account::right::{Needs, Owner};
 use crate::domain::account::user::{Right, TokenKind, UserCommand};
 use crate::domain::cluster::backup::BackupCommand;
-use crate::domain::cluster::node::{NodeCommand, TicketCommand};
+use crate::domain::cluster::node::{NodeChange, NodeCommand, TicketCommand};
 use crate::domain::gate::GateCommand;
 use crate::domain::job::JobCommand;
 use crate::domain::license::License;
@@ -190,6 +190,15 @@ fn node(command: &NodeCommand) -> Spec<'_> {
         NodeCommand::EndStandby { .. } => undated(Kind::UpdateNode, Needs::System).since(RULES_19, STANDBY),
         NodeCommand::Update { .. } => {
             undated(Kind::UpdateNode, CLUSTER_OR_SYSTEM).since(RULES_7, "recording addresses")
+        }
+        NodeCommand::Request { change, .. } => {
+            let kind = match change {
+                NodeChange::Promotion => Kind::RequestPromotion,
+                NodeChange::Move { .. } => Kind::RequestMove,
+                NodeChange::Removal => Kind::RequestRemoval,
+                NodeChange::Transfer => Kind::RequestTransfer,
+            };
+            undated(kind, CLUSTER).since(RULES_19, "recording a request")
         }
     }
 }

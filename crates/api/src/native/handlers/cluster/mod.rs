@@ -1,34 +1,28 @@
-//! Handlers for the cluster's status, membership, rules version and time.
-//!
-//! Changes of the membership and the leader go to Raft directly, so they cannot be previewed like commands. A dry run
-//! checks their preconditions against this node's knowledge instead.
+//! Handlers for the cluster's status, tickets, rules version and time.
 
 pub(crate) mod backup;
+pub(crate) mod members;
 pub(crate) mod settings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hex::FromHex as _;
-use hyper::http::uri::Authority;
-use hyper::{StatusCode, Uri};
+use hyper::StatusCode;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand, last_removal};
 use quartermaster_core::domain::cluster::restore::Ancestor;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::state::{FINALIZE_AFTER, NEWEST_RULES, State};
-use quartermaster_core::domain::stored::words::Word;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::{Consistency, MemberStatus, Status, Unavailable, View};
 use tokio::time::Instant;
 
 use super::{Call, Result, bad_body, done};
 use crate::Context;
-use crate::native::schema::MemberRole;
 use crate::native::views::cluster::backup;
 use crate::native::{as_of, schema};
 use crate::response::Response;
@@ -50,108 +44,6 @@ pub(in crate::native) async fn revoke_ticket(call: &mut Call) -> Result {
     let node = call.number()?;
     call.no_body().await?;
     call.submit(Command::Ticket(TicketCommand::Revoke { node }), b"").await.map(|_| done())
-}
-
-pub(in crate::native) async fn promote(call: &mut Call) -> Result {
-    let node = call.number()?;
-    call.no_body().await?;
-    if call.head.dry_run {
-        // Unlike the real request, a dry run does not check whether the node has caught up.
-        check_member(call, node, |_role| true, "not a learner; it must join the cluster first")?;
-        check_responsive(call, node)?;
-    } else {
-        call.cx.replica.promote(node, call.head.deadline).await?;
-    }
-    Ok(changed_cluster(call, call.view()).await)
-}
-
-pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
-    let node = call.number()?;
-    call.no_body().await?;
-    if call.head.dry_run {
-        check_member(call, node, |_role| true, "not a member")?;
-        check_remaining_quorum(&call.cx.replica.status().members, node)?;
-    } else {
-        call.cx.replica.remove(node, call.head.deadline).await?;
-    }
-
-    let state = &call.view().state;
-    if state.rules >= NEWEST_RULES {
-        return Ok(done());
-    }
-    let removed = state.nodes.by_id.get(&node).and_then(|node| node.removed).unwrap_or(state.now);
-    let due = schema::Timestamp::from(removed.plus_ms(quartermaster_types::duration::millis(FINALIZE_AFTER)));
-    Ok(done().with_warning(&format!("after this removal, the upgrade finalizes itself no earlier than {due}")))
-}
-
-pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
-    let node = call.number()?;
-    let (request, _) = call.json::<schema::MemberAddresses>().await?;
-    let schema::MemberAddresses { peer, api } = request;
-
-    let is_address =
-        |peer: &String| peer.parse::<Authority>().is_ok_and(|peer| peer.port_u16().is_some_and(|port| port > 0));
-    let is_url = |api: &String| {
-        let url = api.parse::<Uri>().ok().filter(|url| url.host().is_some_and(|host| !host.is_empty()));
-        url.is_some_and(|url| matches!(url.scheme_str(), Some("https" | "http")))
-    };
-    if !peer.as_ref().is_none_or(is_address) {
-        return Err(bad_body("peer must be HOST:PORT"));
-    }
-    if !api.as_ref().is_none_or(is_url) {
-        return Err(bad_body("api must be a URL, such as https://n1.example:8089"));
-    }
-    if [&peer, &api].into_iter().flatten().any(|text| check_text(Word::ADDRESS, text, 2 * MAX_NAME_CHARS).is_err()) {
-        return Err(bad_body(format!("an address can have at most {} characters", 2 * MAX_NAME_CHARS)));
-    }
-
-    if call.head.dry_run {
-        check_member(call, node, |_role| true, "not a member")?;
-    } else {
-        call.cx.replica.update(node, peer, api, call.head.deadline).await?;
-    }
-    Ok(changed_cluster(call, call.view()).await)
-}
-
-pub(in crate::native) async fn transfer_leader(call: &mut Call) -> Result {
-    let (request, _) = call.json::<schema::NewLeader>().await?;
-    if call.head.dry_run {
-        check_member(call, request.node, |role| role != MemberRole::Learner, "not a voter")?;
-        check_responsive(call, request.node)?;
-    } else {
-        call.cx.replica.transfer(request.node, call.head.deadline).await?;
-    }
-    Ok(changed_cluster(call, call.view()).await)
-}
-
-/// Checks, for a dry run, that the node is a member whose role `matches`. `otherwise` completes the error message "node
-/// N is ...".
-fn check_member(call: &Call, node: u64, matches: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
-    let status = call.cx.replica.status();
-    let is_suitable = status.members.iter().any(|member| member.id == node && matches(member.role));
-    if is_suitable { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
-}
-
-/// Checks, for a dry run, that a member is up and its disk responds.
-fn check_responsive(call: &Call, node: u64) -> Result<()> {
-    if call.cx.replica.status().members.iter().any(|member| member.id == node && member.can_sync()) {
-        return Ok(());
-    }
-    Err(Unavailable::Membership(format!("node {node} is down, or its disk is unresponsive")).into())
-}
-
-/// Checks that a majority of the other voters is up, as the leader does before it removes a voter.
-fn check_remaining_quorum(members: &[MemberStatus], node: u64) -> Result<()> {
-    let (removed, rest): (Vec<_>, Vec<_>) =
-        members.iter().filter(|member| member.role != MemberRole::Learner).partition(|member| member.id == node);
-    let up = rest.iter().filter(|member| member.can_sync()).count();
-    let removes_voter = !removed.is_empty();
-    if !removes_voter || up * 2 > rest.len() {
-        return Ok(());
-    }
-
-    let reason = format!("without node {node}, only {up} of {} voters would be up, which is not a quorum", rest.len());
-    Err(Unavailable::Membership(reason).into())
 }
 
 /// Adopts the newest rules version that all members support. An unreachable member might return with an older build
@@ -359,27 +251,4 @@ pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
     let expires = ticket.expires.into();
     let created = schema::Ticket { node: ticket.node, cluster_id, authority, expires, members };
     Ok(Response::json(StatusCode::CREATED, &created))
-}
-
-#[cfg(test)]
-mod tests {
-    use quartermaster_core::domain::time::Moment;
-
-    use super::*;
-
-    #[test]
-    fn removing_a_voter_requires_a_majority_of_the_others() {
-        let member = |id, role, is_up: bool| {
-            let down_since = (!is_up).then_some(Moment(1));
-            MemberStatus { id, role, down_since, ..MemberStatus::default() }
-        };
-        let two = [member(1, MemberRole::Leader, true), member(2, MemberRole::Learner, true)];
-        assert!(check_remaining_quorum(&two, 1).is_err() && check_remaining_quorum(&two, 2).is_ok());
-        let three = [
-            member(1, MemberRole::Leader, true),
-            member(2, MemberRole::Follower, true),
-            member(3, MemberRole::Follower, false),
-        ];
-        assert!(check_remaining_quorum(&three, 2).is_err() && check_remaining_quorum(&three, 3).is_ok());
-    }
 }
