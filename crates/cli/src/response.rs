@@ -6,6 +6,8 @@ use quartermaster_client::{Client, ClientError, Reply, Request};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::Failure;
+
 pub struct Response<T> {
     body: T,
     /// Includes the fields that only a newer node knows.
@@ -16,6 +18,12 @@ impl<T: DeserializeOwned> Response<T> {
     /// Sends `request`, and returns the response to it.
     pub(super) async fn to(request: Request, client: &Client) -> Result<Response<T>, ClientError> {
         Response::from_reply(&client.send(request).await?)
+    }
+
+    /// Reads a response that the caller has edited.
+    pub(super) fn from_json(json: Value) -> Result<Response<T>, Failure> {
+        let body = T::deserialize(&json).map_err(|error| Failure::failed(format!("unexpected response: {error}")))?;
+        Ok(Response { body, json })
     }
 
     pub(super) fn from_reply(reply: &Reply) -> Result<Response<T>, ClientError> {

@@ -311,6 +311,9 @@ fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
 
     oidc::warn_if_broad(&user.trust, &user.intended_trust, "repeat `user trust` with --broad");
     let sign_in = oidc::sign_in_lines(user);
+    if user.lock_outs.len() >= LockOut::MAX_LISTED {
+        out.say(&format!("note: at most {} lockouts are listed", LockOut::MAX_LISTED));
+    }
     let lock_outs: String = user.lock_outs.iter().map(format_lock_out).collect();
     out.either(&user.json, || lines(&user.json, &COLUMNS) + &sign_in + &lock_outs)
 }

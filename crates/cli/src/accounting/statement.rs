@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use quartermaster_client::types::{
-    Cents, PeriodPreset, Statement, StatementHolder, UsageAdjustment, hours_text, percent_text,
+    Cents, ClosingTask, PeriodPreset, Statement, StatementHolder, UsageAdjustment, hours_text, percent_text,
 };
 use quartermaster_client::{Period, Request, StatementScope};
 use quartermaster_types::quantity::human;
@@ -143,6 +143,9 @@ fn tables(statement: &Statement) -> Vec<String> {
     }
 
     sections.extend(statement.tasks.iter().map(missing_data::task));
+    if statement.tasks.len() >= ClosingTask::MAX_LISTED {
+        sections.push("There may be more tasks. Run this command again when these are done.\n".to_owned());
+    }
     sections
 }
 

@@ -96,6 +96,12 @@ impl Status {
             cluster,
         };
 
+        if !is_for_people && overview.messages.as_ref().is_some_and(|page| page.total > Some(page.items.len())) {
+            context.out.say(&format!(
+                "note: only {MAX_MESSAGES} messages are listed; for all, run `quartermaster message list`"
+            ));
+        }
+
         let problems = problems(&overview.cluster, |time| time.to_string());
         let attention = overview.attention();
         let status = json!({

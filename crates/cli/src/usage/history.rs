@@ -6,11 +6,13 @@
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
 use quartermaster_client::types::{
-    Date, DayState, UsageChange, UsageChanges, UsageHistory, UsageTop, UsageTopRow, days_text, unadjusted_note,
+    Date, DayState, UsageChange, UsageChanges, UsageDay, UsageHistory, UsageTop, UsageTopRow, days_text,
+    unadjusted_note,
 };
 use quartermaster_client::{Client, Request};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::{name, pointer};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::accounting::adjustment::with_reported;
@@ -103,8 +105,7 @@ impl History {
     /// Shows the largest consumers of one day.
     async fn show_top(self, client: &Client, out: Output, limit: u64) -> Result<(), Failure> {
         let request = self.grouping.add_to(Request::usage_top());
-        let request = request.maybe("day", self.period.to).query("limit", limit);
-        let top = Response::<UsageTop>::to(request, client).await?;
+        let top: Response<UsageTop> = largest(request.maybe("day", self.period.to), limit, "--top", client).await?;
 
         let mut summary =
             format!("{}: {} total", top.day, billed_total(top.bytes, top.reported_bytes, top.billed_bytes));
@@ -140,6 +141,12 @@ impl History {
             ));
         }
         say_if_unadjusted(&history.unadjusted_days);
+        if history.days.iter().any(|day| day.rows.len() >= UsageDay::MAX_ROWS) {
+            print::say(&format!(
+                "note: at most {} rows of each day are listed; narrow them with --pool",
+                UsageDay::MAX_ROWS
+            ));
+        }
 
         out.either(&history.json, || {
             if out.is_csv() {
@@ -156,7 +163,7 @@ impl Changes {
         let client = context.client.connect()?;
         let out = context.out.if_empty("no usage found");
         let request = self.grouping.add_to(Request::usage_changes()).maybe("day", self.day);
-        let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
+        let changes: Response<UsageChanges> = largest(request, self.limit, "--limit", &client).await?;
 
         out.say(&format!("{} compared with {}", changes.day, changes.against));
         say_if_not_kept(changes.against, Some(changes.kept_from));
@@ -173,6 +180,24 @@ impl Changes {
             print::grid(&["NAME", "A WEEK BEFORE", "USED"], changes.rows.iter().map(row).collect(), &[1, 2])
         })
     }
+}
+
+/// Requests the `limit` largest rows, and prints a note if there are more. A limit of 0 requests all.
+async fn largest<T: DeserializeOwned>(
+    request: Request,
+    limit: u64,
+    option: &str,
+    client: &Client,
+) -> Result<Response<T>, Failure> {
+    let mut json = client.send(request.query("limit", limit.saturating_add(limit.min(1)))).await?.json()?;
+    if let Some(rows) = json.pointer_mut(pointer!(UsageTop.rows)).and_then(Value::as_array_mut)
+        && limit > 0
+        && rows.len() as u64 > limit
+    {
+        rows.pop();
+        print::say(&format!("note: only the largest {limit} are listed; for all, use {option} 0"));
+    }
+    Response::from_json(json)
 }
 
 /// Prints a note if `day` is before the first day that the cluster has data for.

@@ -125,6 +125,11 @@ pub struct LockOut {
     pub until: Timestamp,
 }
 
+impl LockOut {
+    /// Maximum number of lockouts that are listed for one user.
+    pub const MAX_LISTED: usize = 100;
+}
+
 /// The effective rights of a user.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]

@@ -84,6 +84,11 @@ pub struct ClosingTask {
     pub steps: Vec<ClosingStep>,
 }
 
+impl ClosingTask {
+    /// Maximum number of tasks besides that for the silent slaves. The next statement has the following ones.
+    pub const MAX_LISTED: usize = 20;
+}
+
 /// A step of a [`ClosingTask`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]

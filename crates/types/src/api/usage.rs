@@ -85,6 +85,11 @@ pub struct UsageDay {
     pub billed_bytes: Option<u64>,
 }
 
+impl UsageDay {
+    /// Maximum number of `rows`.
+    pub const MAX_ROWS: usize = 10_000;
+}
+
 /// The usage for one value of the dimension.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]

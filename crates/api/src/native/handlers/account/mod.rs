@@ -37,9 +37,6 @@ use crate::response::Response;
 /// The default lifetime of an API token: one year.
 const DEFAULT_TOKEN_TTL_MS: u64 = 365 * 24 * 3_600_000;
 
-/// Maximum number of lockouts shown for one user. An attacker can cause one for each address.
-const MAX_LOCK_OUTS: usize = 100;
-
 pub(in crate::native) fn list_users(call: &Call) -> Result {
     let search = list::search(call);
     let total = search.is_empty().then(|| call.view().state.accounts.users.len());
@@ -194,7 +191,7 @@ pub(in crate::native) fn user(state: &State, name: &str, user: &User) -> schema:
 /// Returns the addresses from which a user is locked out.
 fn lock_outs(state: &State, name: &str) -> Vec<schema::LockOut> {
     let name = name.into();
-    let locks = state.accounts.locks.of_user(&name, state.now).take(MAX_LOCK_OUTS);
+    let locks = state.accounts.locks.of_user(&name, state.now).take(schema::LockOut::MAX_LISTED);
     let locks = locks.map(|lock| schema::LockOut {
         address: lock.address.to_string(),
         since: lock.since.map(Into::into),

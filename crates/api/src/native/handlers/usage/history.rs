@@ -44,7 +44,7 @@ const MAX_DAYS: u32 = 400;
 /// The default length of the history, and the distance to the day that a day is compared with.
 const WEEK: u32 = 7;
 /// Maximum number of names per day.
-const MAX_NAMES: u64 = 10_000;
+const MAX_NAMES: u64 = schema::UsageDay::MAX_ROWS as u64;
 /// The default number of listed changes or top users.
 const DEFAULT_ROWS: u64 = 10;
 

@@ -23,8 +23,6 @@ use crate::native::handlers::Call;
 use crate::native::schema::{ClosingStep, ClosingTask, MissingReason, range_text};
 use crate::native::views::accounting::{adjust_command, name_of, pool_option, settle_command};
 
-/// Maximum number of tasks besides that for the silent slaves. The next statement has the following ones.
-const MAX_TASKS: usize = 20;
 /// Maximum number of slaves in one command.
 const MAX_FORGOTTEN: usize = 1_000;
 
@@ -55,7 +53,7 @@ pub(super) fn list(call: &Call, entries: &[Entry<'_>]) -> Vec<ClosingTask> {
 
     let holding = entries.iter().filter(|entry| entry.holds_final);
     let (silent, others): (Vec<Entry<'_>>, Vec<_>) = holding.partition(|entry| can_be_forgotten(state, entry));
-    let tasks = runs(others).into_iter().take(MAX_TASKS).map(|entry| of_entry(state, &entry));
+    let tasks = runs(others).into_iter().take(ClosingTask::MAX_LISTED).map(|entry| of_entry(state, &entry));
 
     let permitted = |(problem, steps): (String, Vec<Step>)| {
         let steps = steps.into_iter().filter(|step| step.needs.iter().all(|right| call.caller().may(*right)));
