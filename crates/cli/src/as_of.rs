@@ -71,7 +71,9 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
         | Command::Settings(Settings::Show)
         | Command::Config(Config::Export)
         | Command::Journal(
-            Journal::Tail(Tail { follow: false, .. }) | Journal::Show { .. } | Journal::Explain { .. },
+            Journal::Tail(Tail { follow: false, cursor_file: None, .. })
+            | Journal::Show { .. }
+            | Journal::Explain { .. },
         ) => Ok(()),
         _other => Err(Failure::usage("this command does not support --at")
             .hint("use --at with commands that read the cluster's state, such as `pool list`")),

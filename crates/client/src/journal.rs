@@ -15,6 +15,8 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Journal {
     client: Client,
     after: u64,
+    /// The last position to read.
+    until: u64,
     limit: usize,
     filter: Vec<(String, String)>,
     /// The id of the cluster that the position refers to, known after the first page.
@@ -48,7 +50,14 @@ impl Client {
     /// Returns a cursor that starts after sequence number `after` and reads at most `limit` records per page.
     #[must_use]
     pub fn journal(&self, after: u64, limit: usize) -> Journal {
-        Journal { client: self.clone(), after, limit, filter: Vec::new(), cluster: None }
+        Journal { client: self.clone(), after, until: u64::MAX, limit, filter: Vec::new(), cluster: None }
+    }
+
+    /// Returns the cluster's id and the position of its last record. This needs only the right to read the journal.
+    #[doc(hidden)]
+    pub async fn journal_end(&self) -> Result<(String, u64), ClientError> {
+        let page: Page = self.send(Request::journal().query("before", u64::MAX).query("limit", 1)).await?.read()?;
+        Ok((page.cluster_id, page.next))
     }
 }
 
@@ -61,6 +70,20 @@ impl Journal {
             self.filter.push((field.to_owned(), value.to_owned()));
         }
         self
+    }
+
+    /// Moves the cursor to a position in the journal of this cluster. Another cluster then refuses to be read, and so
+    /// does this one if its journal ends earlier.
+    #[doc(hidden)]
+    pub fn seek(&mut self, cluster: &str, after: u64) {
+        self.cluster = Some(cluster.to_owned());
+        self.after = after;
+    }
+
+    /// Makes [`Journal::page`] end at this position, which a busy cluster's journal otherwise never does.
+    #[doc(hidden)]
+    pub const fn end_at(&mut self, until: u64) {
+        self.until = until;
     }
 
     /// Returns the sequence number up to which the journal has been read.
@@ -146,11 +169,17 @@ impl Journal {
     /// code `another_cluster`, which means that the cluster was restored and its journal has diverged.
     pub async fn next(&mut self) -> Result<Vec<Value>, ClientError> {
         loop {
-            let records = self.read(POLL_TIMEOUT).await?;
+            let records = self.poll().await?;
             if !records.is_empty() {
                 return Ok(records);
             }
         }
+    }
+
+    /// Like [`Journal::next`], but returns after one request, even if that has found nothing.
+    #[doc(hidden)]
+    pub async fn poll(&mut self) -> Result<Vec<Value>, ClientError> {
+        self.read(POLL_TIMEOUT).await
     }
 
     async fn read(&mut self, wait: Duration) -> Result<Vec<Value>, ClientError> {
@@ -158,8 +187,9 @@ impl Journal {
         if !wait.is_zero() {
             request = request.query("wait_ms", wait.as_millis());
         }
-        let page = self.fetch(request).await?;
-        self.after = page.next.max(self.after);
+        let mut page = self.fetch(request).await?;
+        page.records.retain(|record| record["seq"].as_u64() <= Some(self.until));
+        self.after = page.next.min(self.until).max(self.after);
         Ok(page.records)
     }
 }

@@ -26,7 +26,7 @@ fn a_list_of_only_reports_or_jobs_names_the_filter_that_finds_the_edit() {
     cluster.run("journal tail --object web --audit").prints_to_stdout("edit_pool").does_not_print("note:");
     cluster.run("journal tail --object sim --audit").prints_to_stderr("--kind set_seat_rules");
     cluster.run("journal tail --object sim --kind set_seat_rules").prints_to_stdout("set_seat_rules");
-    cluster.run("journal tail --kind report_usage").does_not_print("note:");
+    cluster.run("journal tail --kind report_usage -n 20").does_not_print("note:");
 }
 
 #[test]
@@ -55,7 +55,9 @@ fn a_long_search_shows_its_progress_only_on_a_terminal() {
 
     // A real node would need 50,000 records for a second page.
     let node = MockServer::start(|request| {
-        let page = if request.target.contains("before=90000") {
+        let page = if request.target.contains(&format!("before={}", u64::MAX)) {
+            json!({"cluster_id": "c", "records": [], "next": 100_000, "previous": 100_000})
+        } else if request.target.contains("before=90000") {
             json!({"cluster_id": "c", "records": [], "next": 89_999, "previous": 40_000})
         } else {
             json!({"cluster_id": "c", "records": [{"seq": 7, "command": "edit_pool"}], "next": 39_999, "previous": 1})

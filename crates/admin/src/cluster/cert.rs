@@ -119,7 +119,9 @@ impl ServerCommand for Cert {
             ("Expires", "/expires", Kind::Time),
         ];
         context.out.one(&output, &FIELDS)?;
-        context.out.say("no restart is needed: the node loads new certificates within seconds, once they are in its identity/");
+        context.out.say(
+            "no restart is needed: the node loads new certificates within seconds, once they are in its identity/",
+        );
         Ok(())
     }
 }

@@ -1,8 +1,11 @@
 //! `journal`: lists the recorded commands and verifies that they have not been altered.
 
 pub(super) mod compare;
+mod cursor;
 pub(super) mod explain;
+mod forward;
 pub(super) mod position;
+mod printer;
 pub(super) mod tail;
 
 use std::path::{Path, PathBuf};
@@ -21,6 +24,8 @@ Examples:
   quartermaster journal tail --kind lock_out
   quartermaster journal tail --actor jane -n 100
   quartermaster journal tail --after 0 --kind install_license -o json
+  quartermaster journal tail --audit --from 2026-11-01 --to 2026-11-30 -o csv
+  quartermaster journal tail --audit --follow --cursor-file audit.cursor -o json
   quartermaster journal show 17
   quartermaster journal explain 17
   quartermaster journal verify
