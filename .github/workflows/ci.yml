@@ -37,7 +37,7 @@ jobs:
           - steps: --rest unit
           - steps: --rest in_memory docs
           - steps: --rest processes
-          - steps: released upgrade restore scorecard unattended generated python browser panels chart packages
+          - steps: released upgrade restore scorecard unattended audit generated python browser panels chart packages
     runs-on: ubuntu-latest
     container:
       image: rust:1.100-bookworm
