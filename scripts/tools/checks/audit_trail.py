@@ -9,6 +9,7 @@ import contextlib
 import json
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -67,10 +68,10 @@ class Site:
     def start_service(self) -> None:
         unit = self.localize(manual.block(PAGE, "[Service]")).replace("\\\n", " ")
         variables = dict(re.findall(r"(QUARTERMASTER_\w+)=(\S+)", unit))
-        [script] = re.findall(r"^ExecStart=/bin/sh -c '(.*)'$", unit, re.MULTILINE)
+        [command] = re.findall(r"^ExecStart=(.*)$", unit, re.MULTILINE)
         env = environment(env={**variables, "PATH": f"{self.home}:{os.environ['PATH']}"})
         with open(self.home / "service.log", "ab") as log:
-            self.service = subprocess.Popen(["sh", "-c", script], env=env, stdout=subprocess.PIPE, stderr=log, start_new_session=True)
+            self.service = subprocess.Popen(shlex.split(command), env=env, stdout=subprocess.PIPE, stderr=log, start_new_session=True)
 
     def stop_service(self, stop: signal.Signals = signal.SIGTERM) -> None:
         """Signals all processes of the service. `logger` is the last one, and its end closes the pipe that is read here."""

@@ -85,6 +85,7 @@ fn a_cursor_file_resumes_through_a_restore_and_refuses_an_unrelated_cluster() {
     let resume = |cluster: &Cluster| cluster.with_token("siem.token", quartermaster(&line)).run();
 
     let first = add_groups(&cluster, 0..30);
+    assert_eq!(names(&cluster.run(&format!("{line} --dry-run"))), first);
     assert_eq!(names(&resume(&cluster)), first);
     assert!(resume(&cluster).succeeds().text().is_empty());
 

@@ -72,12 +72,14 @@ impl Lineage {
 /// A cursor file and its contents.
 pub(super) struct Cursor {
     path: PathBuf,
+    /// A dry run reads the file, but leaves it as it is.
+    is_dry_run: bool,
     saved: Lineage,
 }
 
 impl Cursor {
     /// Reads the file. If it is missing or empty, creates one that is before the first record.
-    pub(super) async fn open(path: &Path, client: &Client) -> Result<Cursor, Failure> {
+    pub(super) async fn open(path: &Path, client: &Client, is_dry_run: bool) -> Result<Cursor, Failure> {
         let is_missing = matches!(path.try_exists(), Ok(false));
         let bytes = if is_missing { Vec::new() } else { files::read(path, MAX_FILE_BYTES)? };
         let saved = if bytes.trim_ascii().is_empty() {
@@ -86,11 +88,11 @@ impl Cursor {
             lineage
         } else {
             serde_json::from_slice(&bytes)
-                .map_err(|error| Failure::failed(format!("{} is not a cursor file: {error}", path.display())))?
+                .map_err(|error| Failure::usage(format!("{} is not a cursor file: {error}", path.display())))?
         };
 
         // If the file cannot be written, fail before anything is printed. Every run would repeat it.
-        let cursor = Cursor { path: path.to_owned(), saved };
+        let cursor = Cursor { path: path.to_owned(), is_dry_run, saved };
         cursor.save()?;
         Ok(cursor)
     }
@@ -120,10 +122,12 @@ impl Cursor {
             return Err(Failure::failed(message).hint("check the address, or use another cursor file for this cluster"));
         };
 
-        let note = format!(
-            "note: after a restore or a rescue, this is cluster {new} instead of {old}, which was read up to record \
-             {printed}; resuming after record {shared}"
+        let mut note = format!(
+            "note: after a restore or a rescue, this is cluster {new} instead of {old}; resuming after record {shared}"
         );
+        if *printed > shared {
+            note += &format!(", because it lacks the later ones that were printed, up to {printed}");
+        }
         other.position.seq = shared;
         self.saved = other;
         self.save()?;
@@ -131,6 +135,9 @@ impl Cursor {
     }
 
     fn save(&self) -> Result<(), Failure> {
+        if self.is_dry_run {
+            return Ok(());
+        }
         let json = format!("{}\n", serde_json::json!(self.saved));
         durable::replace(&self.path, json.as_bytes(), 0o644)
             .map_err(|error| Failure::failed(format!("cannot write {}: {error}", self.path.display())))

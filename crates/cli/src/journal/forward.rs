@@ -46,7 +46,11 @@ impl Forward<'_> {
                 Ok(page) => page,
                 Err(error) if self.follow && may_pass(&error) => {
                     if !std::mem::replace(&mut is_cut_off, true) {
-                        print::say(&format!("warning: {error}; trying again until the cluster responds"));
+                        let reason =
+                            error.tried().first().map_or_else(|| error.to_string(), |attempt| attempt.why.clone());
+                        print::say(&format!(
+                            "warning: cannot read the journal ({reason}); trying again until the cluster responds"
+                        ));
                     }
                     tokio::time::sleep(error.retry_after().unwrap_or(RETRY_PAUSE)).await;
                     continue;

@@ -39,7 +39,7 @@ pub(crate) struct Tail {
     /// Only list records at or after this date or time, such as 2026-11-30T08:00 (cluster time zone)
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// Only list records up to and including this date or time
+    /// Only list records up to this moment, or through the end of this date
     #[arg(long, value_name = "TIME", conflicts_with = "follow")]
     to: Option<String>,
     /// Only list records about the pool, license, slave, user or seat type with this name; implies --audit, except for a
@@ -88,7 +88,7 @@ impl Tail {
         let lists_latest = self.cursor_file.is_none() && self.after.is_none() && !lists_range;
         journal.seek(&cluster_id, self.after.unwrap_or(0));
         if let Some(path) = &self.cursor_file {
-            let position = cursor.insert(Cursor::open(path, client).await?).position();
+            let position = cursor.insert(Cursor::open(path, client, context.client.is_dry_run()).await?).position();
             journal.seek(&position.cluster_id, position.seq);
         } else if lists_latest {
             printer.newest(&mut journal, before, self.lines).await?;
