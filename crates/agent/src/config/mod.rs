@@ -25,6 +25,7 @@ use crate::config::glob::Glob;
 use crate::config::pattern::Pattern;
 use crate::config::source::{SourceConfig, SourceSettings};
 use crate::error::AgentError;
+use crate::scan::names::usual_logs;
 use crate::spool::state::Label;
 
 /// Maximum size of a configuration file, in bytes.
@@ -453,8 +454,13 @@ impl Watch {
         format!("last report of {}", self.key())
     }
 
-    /// Returns true if a file or directory is excluded.
+    /// Returns true if a file is excluded. An exclusion covers the usual rotations of a log, as a watch does.
     pub(crate) fn excludes(&self, path: &Path) -> bool {
+        self.excludes_name(path) || (!self.has_default_exclude && usual_logs(path).any(|log| self.excludes_name(&log)))
+    }
+
+    /// Returns true if an exclusion matches this very path. Only that excludes a directory, which is never rotated.
+    pub(crate) fn excludes_name(&self, path: &Path) -> bool {
         let name = path.file_name().unwrap_or_default().as_bytes();
         self.exclude.iter().any(|exclusion| {
             let text = if exclusion.is_for_path { path.as_os_str().as_bytes() } else { name };

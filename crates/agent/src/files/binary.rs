@@ -1,5 +1,5 @@
-//! Tells binary files, such as the systemd journal, from logs. Only the first line decides, because a crash can leave NUL
-//! bytes anywhere else in a log.
+//! Tells binary files, such as the systemd journal, from logs. Only the beginning decides, because a crash can leave NUL
+//! bytes anywhere else in a log. A NUL in the first line is not enough, because some devices end each line with one.
 
 use std::io;
 
@@ -20,18 +20,36 @@ pub(crate) fn is_binary(file: &File, size: u64) -> io::Result<bool> {
         Ok(bytes)
     };
 
-    let head = read(0, HEAD_BYTES)?;
-    if head.iter().any(|byte| *byte != 0) {
-        return Ok(has_binary_start(&head));
+    let mut from = 0;
+    let mut head = read(from, HEAD_BYTES)?;
+    if head.iter().all(|byte| *byte == 0) {
+        from = file.seek(SeekFrom::Data(0)).unwrap_or(0);
+        head = read(from, MAX_SKIPPED_BYTES)?;
     }
-    Ok(has_binary_start(&read(file.seek(SeekFrom::Data(0)).unwrap_or(0), MAX_SKIPPED_BYTES)?))
+    let hole = (head.len() - after_hole(&head).len()) as u64;
+    Ok(has_early_nul(&head) && has_many_controls(&read(from + hole, HEAD_BYTES)?))
+}
+
+/// Like [`is_binary`], for the beginning of an archive's content.
+pub(crate) fn has_binary_start(bytes: &[u8]) -> bool {
+    has_early_nul(bytes) && has_many_controls(after_hole(bytes))
 }
 
 /// Returns true if the first line after any hole has a NUL byte, and is not UTF-16.
-pub(crate) fn has_binary_start(bytes: &[u8]) -> bool {
-    let text = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+pub(crate) fn has_early_nul(bytes: &[u8]) -> bool {
+    let text = after_hole(bytes);
     let line = &text[..memchr::memchr(b'\n', text).unwrap_or(text.len())];
     line.contains(&0) && !is_utf16(line)
+}
+
+/// Returns true if over a twentieth of the bytes are control characters other than whitespace and the ESC of colors.
+fn has_many_controls(bytes: &[u8]) -> bool {
+    let controls = bytes.iter().filter(|byte| byte.is_ascii_control() && !matches!(byte, b'\t'..=b'\r' | 0x1b));
+    controls.count() * 20 > bytes.len()
+}
+
+fn after_hole(bytes: &[u8]) -> &[u8] {
+    &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..]
 }
 
 /// Returns true if a line has a byte order mark, or its NUL bytes are mostly the upper halves of ASCII characters.
@@ -69,8 +87,10 @@ mod tests {
     }
 
     #[test]
-    fn text_is_not_binary_in_utf_16_or_beside_holes() {
+    fn text_is_not_binary_in_utf_16_with_a_few_nuls_or_beside_holes() {
         let mut texts = vec![b"started\n\0\0\0\0\0\0\0\0started again\n".to_vec(), b"no end".to_vec(), Vec::new()];
+        texts.push(b"<134>fw1 \x1b[31mdeny\x1b[0m\ttcp 192.0.2.17:443\0\r\n".repeat(40));
+        texts.push(b"8=FIX.4.4\x019=5\x0135=0\x0110=163\x01\n".repeat(40));
         for text in ["10:00:01 started\r\n", "10:00:01 一般 служба запущена\n", "\u{feff}一般\n"] {
             texts.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
             texts.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::files::binary::has_binary_start;
+use crate::files::binary::{has_binary_start, has_early_nul};
 use crate::files::file::{FileId, HEAD_BYTES, Mark, Stamp};
 use crate::files::gzip::{Unpacker, unpacked_head};
 use crate::files::open_files::OpenFiles;
@@ -352,7 +352,9 @@ impl Tailer {
 
         let file = self.open_archive(scan, archive, &path, stamp)?;
         let head = unpacked_head(&file).map_err(|error| self.wait_or_give_up(scan, archive, &path, stamp, &error))?;
-        if has_binary_start(&head) && !self.counts_binary(archive.source()) {
+        // What an earlier version has skipped as binary is never billed afterwards.
+        let was_skipped = stamp.modified_ms() <= self.history.nul_logs_since_ms() && has_early_nul(&head);
+        if (was_skipped || has_binary_start(&head)) && !self.counts_binary(archive.source()) {
             scan.pass_over_archive(archive.file, stamp, &path);
             return Err(Progress::Finished);
         }

@@ -234,7 +234,7 @@ impl Tailer {
             let plain_path = place.searched.join(unpacked.unwrap_or(name));
             let is_in_subdirectory = place.searched != place.home;
             let settings = &self.watches[watch];
-            if settings.excludes(&plain_path) || is_in_subdirectory && settings.excludes(place.searched) {
+            if settings.excludes(&plain_path) || is_in_subdirectory && settings.excludes_name(place.searched) {
                 continue;
             }
             let Some(metadata) = metadata.clone().or_else(|| watched::symlink_metadata(&path).ok()) else { continue };

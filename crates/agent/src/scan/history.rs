@@ -74,6 +74,8 @@ struct Record {
     /// The last scan of an agent version that did not count the archives of new logs, or else 0. Such versions drop this
     /// field.
     new_logs_since_ms: Option<u64>,
+    /// The same for the versions that skipped every log with a NUL byte in its first line.
+    nul_logs_since_ms: Option<u64>,
     /// The paths that the last complete scan could not read, each with its last successful scan, if any.
     unread: BTreeMap<String, Option<u64>>,
     /// The time of each watch's first scan. For a watch that began under an older agent version, it is the time of that
@@ -112,6 +114,7 @@ impl ScanHistory {
             stored.offsets = offsets;
         }
         stored.new_logs_since_ms.get_or_insert(stored.scanned_ms.unwrap_or(0));
+        stored.nul_logs_since_ms.get_or_insert(stored.scanned_ms.unwrap_or(0));
 
         let history = ScanHistory {
             disk,
@@ -136,6 +139,10 @@ impl ScanHistory {
 
     pub(super) fn new_logs_since_ms(&self) -> u64 {
         self.stored.new_logs_since_ms.unwrap_or(0)
+    }
+
+    pub(super) fn nul_logs_since_ms(&self) -> u64 {
+        self.stored.nul_logs_since_ms.unwrap_or(0)
     }
 
     pub(super) fn scanned_ms(&self) -> u64 {

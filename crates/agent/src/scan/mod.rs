@@ -25,7 +25,7 @@ mod links;
 mod listings;
 mod lookup;
 pub(crate) mod missing;
-mod names;
+pub(crate) mod names;
 mod new_archives;
 mod new_files;
 mod notices;

@@ -222,6 +222,19 @@ pub(super) fn possible_logs(name: &OsStr) -> Vec<(OsString, Naming)> {
     logs
 }
 
+/// Returns the logs of which only rotation can have made this file or archive.
+pub(crate) fn usual_logs(path: &Path) -> impl Iterator<Item = PathBuf> {
+    let logs = path.file_name().map_or_default(possible_logs).into_iter();
+    logs.filter(|(_, naming)| *naming == Naming::Usual).map(|(log, _)| path.with_file_name(log))
+}
+
+/// Returns true if a word of a file's name says that it is a log, as in `job-17.log`, but not in `catalog.sql`.
+pub(super) fn says_log(path: &Path) -> bool {
+    const WORDS: [&str; 6] = ["log", "logs", "syslog", "maillog", "errorlog", "accesslog"];
+    let mut words = file_name(path).split(|byte| !byte.is_ascii_alphabetic());
+    words.any(|word| WORDS.iter().any(|log| word.eq_ignore_ascii_case(log.as_bytes())))
+}
+
 /// Returns `app.log` for `app-1.log`.
 fn without_counter(name: &[u8]) -> Option<OsString> {
     let (stem, extension) = name.split_at(memchr::memrchr(b'.', name)?);

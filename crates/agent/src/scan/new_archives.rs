@@ -15,7 +15,7 @@ use crate::files::watched;
 use crate::scan::archives::{PendingArchive, Role};
 use crate::scan::families::{Family, Logs};
 use crate::scan::history::CLOCK_MARGIN_MS;
-use crate::scan::names::{base_name, day_end_ms, file_name, has_archive_name, unpacked_path};
+use crate::scan::names::{base_name, day_end_ms, has_archive_name, says_log, unpacked_path};
 use crate::scan::result::ScanResult;
 use crate::scan::rotations::Burst;
 use crate::scan::tailer::{Tailer, is_new};
@@ -100,10 +100,9 @@ impl Tailer {
     pub(super) fn watch_of_packed_log(&self, archive: &Path) -> Option<&Watch> {
         let log = unpacked_path(archive);
         let watch = self.watch_of(&log).filter(|_| !self.is_read_elsewhere(&log))?;
-        let says_log = file_name(&log).windows(3).any(|word| word.eq_ignore_ascii_case(b"log"));
         let is_named = self.watches.iter().any(|watch| watch.covers(&log) && watch.pattern.names(&log));
         let counts_size = watch.count_compressed || self.watch_of(archive).is_some_and(|it| it.count_compressed);
-        ((says_log || is_named) && !counts_size && !watch.excludes_explicitly(archive)).then_some(watch)
+        ((says_log(&log) || is_named) && !counts_size && !watch.excludes_explicitly(archive)).then_some(watch)
     }
 
     /// Returns true if a queued archive with this `head` holds a new log.

@@ -193,7 +193,7 @@ impl Walk {
                 self.step(watch, path, after, depth);
                 for (name, _) in self.entries(path).into_iter().filter(|(_, kind)| kind.is_dir()) {
                     let below = path.join(name);
-                    if depth < MAX_DEPTH && !watch.excludes(&below) {
+                    if depth < MAX_DEPTH && !watch.excludes_name(&below) {
                         self.step(watch, &below, rest, depth + 1);
                     }
                 }
@@ -203,7 +203,7 @@ impl Walk {
 
     /// Adds a path that matched a whole pattern: a file, or everything below a directory.
     fn take(&mut self, watch: &Watch, path: &Path, depth: usize) {
-        if watch.excludes(path) {
+        if watch.excludes_name(path) {
             return;
         }
         let mut metadata = watched::symlink_metadata(path);
@@ -217,7 +217,7 @@ impl Walk {
 
         self.exists |= metadata.is_ok();
         match metadata {
-            Ok(metadata) if metadata.is_file() => {
+            Ok(metadata) if metadata.is_file() && !watch.excludes(path) => {
                 self.matches = true;
                 self.add(FoundFile::new(path.to_owned(), &metadata, self.watch));
             }
@@ -241,7 +241,7 @@ impl Walk {
             Ok(metadata) if metadata.is_dir() => {
                 self.complain(path, format!("directories are nested more than {MAX_DEPTH} levels deep"))
             }
-            // Ignore pipes, sockets and devices.
+            // Ignore pipes, sockets, devices, and the rotations of excluded logs.
             Ok(_) => {}
             // The path was deleted since its directory was read, or has not been created yet.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

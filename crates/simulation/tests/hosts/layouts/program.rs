@@ -114,6 +114,8 @@ impl Program {
             "trace" => format!("\tat shop.checkout.Cart.total(Cart.java:{number})\n"),
             "equal" => "the service is still alive, and has nothing else to report\n".to_owned(),
             "binary" => format!("\x06\0\0\0{:032x}\0\0\0\0ssh:notty\0\0\0\0{time}\n", self.random.u128(..)),
+            "nul" => format!("{time} fw1 deny tcp /{:032x}\0\n", self.random.u128(..)),
+            "fix" => format!("8=FIX.4.4\x0135=D\x0152={time}\x0111={:016x}\x0110=163\x01\n", self.random.u64(..)),
             "utf16" => {
                 format!("{time} GET /{:032x}\r\n", self.random.u128(..)).chars().flat_map(|it| [it, '\0']).collect()
             }
