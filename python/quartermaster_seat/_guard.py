@@ -10,7 +10,6 @@ import atexit
 import json
 import os
 import re
-import signal
 import socket
 import subprocess
 import sys
@@ -22,8 +21,12 @@ from ._errors import log
 from ._session import Session
 
 PACKAGE = Path(__file__).absolute().parent
+# The guard must outlive a signal to the program's whole group. It stays in the program's session, or an outer `seat run`
+# would take it for a daemon.
 STARTER = """\
-import importlib, sys
+import importlib, os, signal, sys
+signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+os.setpgid(0, 0)
 sys.path.append(sys.argv[1])
 importlib.import_module(sys.argv[2] + "._guard_process").main(int(sys.argv[3]))
 """
@@ -54,14 +57,9 @@ def start() -> socket.socket | None:
     interpreter = Path("/proc/self/exe")
     command = [str(interpreter.readlink()), "-ISBc", STARTER, str(PACKAGE.parent), PACKAGE.name, str(os.getpid())]
 
-    # The guard inherits this mask, and so outlives a signal to the program's whole group.
-    mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
-    try:
-        with theirs:
-            nowhere = subprocess.DEVNULL
-            subprocess.run(command, executable=interpreter, stdin=theirs.fileno(), stdout=nowhere, stderr=nowhere, cwd="/")
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+    with theirs:
+        nowhere = subprocess.DEVNULL
+        subprocess.run(command, executable=interpreter, stdin=theirs.fileno(), stdout=nowhere, stderr=nowhere, cwd="/")
     return ours
 
 

@@ -23,6 +23,8 @@ from ._term import Program, Term, fetch_proof, term_of
 MAX_NAME_CHARS = 67
 # Heartbeats also reveal the release of a borrowed seat, which would not need any.
 MAX_BEAT_INTERVAL_SECONDS = 300.0
+# The variables in which schedulers and CI systems pass a job's id.
+JOB_ID_VARIABLES = ("SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG")
 
 
 def unique_client() -> str:
@@ -32,7 +34,10 @@ def unique_client() -> str:
     except (ImportError, KeyError, OSError):
         # The user of a container often has no name.
         user = "unknown"
-    name = f"{user}@{socket.gethostname()}"
+
+    # A scheduler's epilog finds the seats of a job by the name that `seat run` gives them.
+    job = next(filter(None, map(os.environ.get, JOB_ID_VARIABLES)), None)
+    name = f"{socket.gethostname()} job {job} ({user})" if job else f"{user}@{socket.gethostname()}"
     return f"{name[:MAX_NAME_CHARS]} {uuid4().hex}"
 
 

@@ -140,7 +140,7 @@ use quartermaster_types::host::is_loopback;
 pub use request::{Reply, Request};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
-pub use seat::{JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest};
+pub use seat::{JobEnd, Loss, LossReason, Seat, SeatError, SeatRequest, job_name};
 #[doc(hidden)]
 pub use seat::{PLACE_EXPIRED, supervised};
 pub use statement::{Period, StatementScope};

@@ -48,6 +48,8 @@ def test_a_program_that_dies_frees_its_seats(customer: Customer) -> None:
         job = customer.job().wait_for("entered").tell(f"hold {customer.name}").wait_for("holding")
         [guard] = guards_of(job)
         expect(f"PPid:\t{job.process.pid}\n" not in (guard / "status").read_text(), "the guard is not the program's child")
+        groups, sessions = ({get(pid) for pid in (int(guard.name), job.process.pid)} for get in (os.getpgid, os.getsid))
+        expect_equal((len(groups), len(sessions)), (2, 1), "the process groups and the sessions of the program and its guard")
         files = {str(link.readlink()) for link in (guard / "fd").iterdir() if int(link.name) <= 2}
         expect(str(job.log) not in files, f"the guard has none of the program's files: {files}")
 

@@ -38,6 +38,14 @@ def test_2_the_holder_has_a_name_and_only_its_process_returns_the_seat(customer:
     expect_equal(customer.sessions(), [], "the sessions")
 
 
+def test_2_under_a_scheduler_the_holder_is_named_after_its_job(customer: Customer) -> None:
+    customer.license(lease=None)
+    job = customer.job(env={"SLURM_JOB_ID": "17"}).wait_for("entered")
+    name = customer.session()["client"]
+    expect(re.fullmatch(re.escape(f"{socket.gethostname()} job 17 (batch)"[:67]) + " [0-9a-f]{32}", name), f"{name} names the job")
+    job.leave()
+
+
 def test_3_a_rejected_first_proof_returns_the_seat(customer: Customer) -> None:
     customer.license(lease=None)
     for client in (None, "desk"):

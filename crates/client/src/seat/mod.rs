@@ -35,7 +35,7 @@ pub struct SeatRequest {
     pub all_workers: bool,
     /// Maximum time to wait in the queue, for room within a limit, or for an unavailable or overloaded cluster.
     pub wait: Option<Duration>,
-    /// A name for this client, such as a host or a job.
+    /// A name for this client, such as a host or a job. If it is empty, [`Client::take_seat`] names the scheduler's job.
     pub client: String,
     /// How long to keep working after a lease could not be renewed. If only this client is disconnected, another one may
     /// hold the seat meanwhile. If `program` is set, the grace period of its licenses applies instead.
@@ -317,7 +317,8 @@ impl Client {
     ) -> Result<Seat, SeatError> {
         let options = Options { with_token: true, supervision: None };
         let progress = move |text: &str, _: Option<&types::Seat>| progress(text);
-        let mut lease = Box::pin(Lease::take(self, with_random_id(request)?, options, cancel, progress)).await?;
+        let mut lease =
+            Box::pin(Lease::take(self, with_random_id(with_job_name(request))?, options, cancel, progress)).await?;
 
         let status_of =
             |term: &Term| Status { details: term.seat.clone(), verified: term.verified.clone(), loss: None };
@@ -356,6 +357,29 @@ impl Client {
         let progress = move |text: &str, _: Option<&types::Seat>| progress(text);
         Ok(checkout::run(self, request, Options { with_token, supervision: None }, cancel, progress).await?.response)
     }
+}
+
+/// Returns the name of the job that a scheduler or a CI system runs, by which its epilog finds the job's seats.
+#[doc(hidden)]
+#[must_use]
+pub fn job_name(host: &str, program: &str) -> Option<String> {
+    const JOB_ID_VARIABLES: [&str; 6] =
+        ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
+    let id = JOB_ID_VARIABLES.iter().find_map(|name| std::env::var(name).ok().filter(|id| !id.is_empty()))?;
+    Some(format!("{host} job {id} ({program})"))
+}
+
+/// Names a client that has no name after its job, as `seat run` does.
+fn with_job_name(mut request: SeatRequest) -> SeatRequest {
+    const MAX_NAME_CHARS: usize = 100;
+    #[cfg(unix)]
+    if request.client.is_empty() {
+        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let program = std::env::current_exe().unwrap_or_default();
+        let name = job_name(&host, &program.file_name().unwrap_or_default().to_string_lossy()).unwrap_or_default();
+        request.client = name.chars().filter(|letter| !letter.is_control()).take(MAX_NAME_CHARS).collect();
+    }
+    request
 }
 
 /// Makes the client name of a licensed seat unique, so that its proofs are not valid for any other process.

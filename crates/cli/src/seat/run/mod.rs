@@ -83,9 +83,6 @@ const CANNOT_START: u8 = 126;
 const NOT_FOUND: u8 = 127;
 /// Contains the wrapper's process id. It is set only for the supervisor.
 const WRAPPER_VARIABLE: &str = "QUARTERMASTER_SEAT_WRAPPER";
-/// Variables in which schedulers and CI systems pass a job's id.
-const JOB_ID_VARIABLES: [&str; 6] =
-    ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -450,10 +447,8 @@ async fn terminating_signal(signals: &mut Signals, wrapper: Pid) -> i32 {
 fn default_client_name(wrapper: Pid, program: &Path) -> String {
     let program = program.file_name().unwrap_or(program.as_os_str()).to_string_lossy();
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    let name = match JOB_ID_VARIABLES.iter().find_map(|name| std::env::var(name).ok()) {
-        Some(id) => format!("{host} job {id} ({program})"),
-        None => format!("{host} pid {} ({program})", wrapper.as_raw_pid()),
-    };
+    let name = quartermaster_client::job_name(&host, &program)
+        .unwrap_or_else(|| format!("{host} pid {} ({program})", wrapper.as_raw_pid()));
     name.chars().filter(|letter| !letter.is_control()).take(MAX_NAME_CHARS).collect()
 }
 
