@@ -70,7 +70,13 @@ impl Original {
         own.format == other.format
             && match self.terms.format {
                 Format::Redis => (own.starts, own.expires) == (other.starts, other.expires),
-                Format::Elastic | Format::Nuix => own.issue == other.issue,
+                // The next year's license can have the same id. It starts later than the one that it follows, and ends later.
+                Format::Elastic => {
+                    let follows =
+                        own.starts.millis() > self.now.0.max(other.starts.millis()) && end_ms(own) > end_ms(other);
+                    own.issue == other.issue && !follows
+                }
+                Format::Nuix => own.issue == other.issue,
                 // A renewal can have the same id.
                 Format::Splunk | Format::Immuta | Format::Native | Format::Builtin => {
                     ids.any(|id| id.eq_ignore_ascii_case(&other.issue)) && self.overlap_ms(other) > 0

@@ -38,7 +38,7 @@ async fn a_replaced_license_is_always_named_and_only_a_loss_or_another_owner_is_
             (claims(format, 24, LATER), None),
             (claims(format, 30, expires), None),
             (claims(format, 4, LATER), Some("drop from 24 to 4")),
-            (claims(format, 24, "2027-01-01"), (rules == RULES_17).then_some("earlier than the one that it replaces")),
+            (claims(format, 24, "2027-01-01"), Some("earlier than the one that it replaces")),
             (with(claims(format, 24, LATER), licensee, "Acme Labs"), Some(replaces)),
         ] {
             let site = Site::under(rules).await;

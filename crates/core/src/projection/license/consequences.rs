@@ -40,6 +40,8 @@ pub enum Consequence<'a> {
     Untrusted(&'a License),
     /// This new license expires before one that it replaces.
     EarlierExpiry(&'a License),
+    /// A new license expires before the one that it supersedes, which then applies again.
+    Resumes { new: &'a License, old: &'a License },
     /// A new license counts at the same time as another of its series, so it is probably a second copy.
     Overlap { new: &'a License, other: &'a License },
     /// Elasticsearch gets a license type with fewer features.
@@ -78,6 +80,7 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> 
     all.extend(changes.iter().filter_map(|change| lost_license(before, change)));
     all.extend(PRODUCTS.into_iter().filter_map(|product| succession(before, after, product)));
     all.extend(earlier_expiries(before, after));
+    all.extend(PRODUCTS.into_iter().filter_map(|product| resumption(before, after, product)));
     all.extend(overlaps(before, after));
     all.extend(lower_edition(before, after));
     all.extend(lowered_limits(before, after));
@@ -131,6 +134,14 @@ fn succession<'a>(before: &'a State, after: &'a State, product: Format) -> Optio
     }
     let is_kept = after.licensing.licenses.contains_key(&old.id);
     (is_kept && has_value(before, old)).then_some(Consequence::Superseded(old))
+}
+
+/// Returns the superseded license that outlasts a new one. If it was a mistake, it would hide the new one's expiry.
+fn resumption<'a>(before: &'a State, after: &'a State, product: Format) -> Option<Consequence<'a>> {
+    let Consequence::Superseded(old) = succession(before, after, product)? else { return None };
+    let new = in_force(after, product)?;
+    let resumes = after.rules.keeps_superseded_licenses() && ending(after, old).is_some();
+    (resumes && new.expires < old.expires).then_some(Consequence::Resumes { new, old })
 }
 
 fn earlier_expiries<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
@@ -292,6 +303,7 @@ fn restrictions<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>>
 
 /// The texts are in the present tense, so that they also fit a dry run.
 impl fmt::Display for Consequence<'_> {
+    #[expect(clippy::too_many_lines, reason = "one arm for each consequence")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Consequence::Lockout => write!(f, "an installed license has a hard expiry, so {LOCKOUT}"),
@@ -310,6 +322,13 @@ impl fmt::Display for Consequence<'_> {
             Consequence::EarlierExpiry(license) => {
                 write!(f, "the new license expires at {}, which is earlier than the one that it replaces", license.expires)
             }
+            Consequence::Resumes { new, old } => write!(
+                f,
+                "the new license expires at {}, which is earlier than the one that it replaces, and license {} then applies \
+                 again; to end it for good, add the new one with --instead-of, or remove it",
+                new.expires,
+                name_and_id(old)
+            ),
             Consequence::Overlap { new, other } => write!(
                 f,
                 "licenses {} and {} have the same series id and overlap, so both count; if one is a copy, remove it",

@@ -212,6 +212,9 @@ fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_users: bool) {
 /// Returns notes on effects of the change that a replay cannot simulate.
 fn not_replayed(before: &State, after: &State) -> Vec<String> {
     let mut notes = Vec::new();
+    for stack in before.licensing.stacks.keys().filter(|stack| !after.licensing.stacks.contains_key(*stack)) {
+        notes.push(format!("The stack {stack} would no longer exist, so its days are not replayed."));
+    }
     for new in after.seats.types.values() {
         if before.seats.types.get(&new.name).is_none_or(|old| old.count < new.count || old.workers < new.workers) {
             notes.push(format!("The seat type {} gains seats. Earlier refusals are not replayed.", new.name));

@@ -192,8 +192,8 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
 
 /// Returns true for a later consequence that only says that one license of a product follows another.
 fn is_takeover(consequence: &Consequence<'_>) -> bool {
-    use Consequence::{EarlierExpiry, Removed, Resumed, Superseded};
-    matches!(consequence, Superseded(_) | Resumed { .. })
+    use Consequence::{EarlierExpiry, Removed, Resumed, Resumes, Superseded};
+    matches!(consequence, Superseded(_) | Resumed { .. } | Resumes { .. })
         || matches!(consequence, Removed(license) | EarlierExpiry(license) if product_of(license).is_some())
 }
 
@@ -243,7 +243,7 @@ fn is_expected(call: &Call, preview: &Preview, named: &[LicenseId], consequence:
 /// Returns true for the consequences that reveal no quota, pool or usage.
 const fn is_about_license(consequence: &Consequence<'_>) -> bool {
     use Consequence::{
-        EarlierExpiry, Edition, Lockout, Overlap, Removed, RemovedForGood, Resumed, Superseded, Untrusted,
+        EarlierExpiry, Edition, Lockout, Overlap, Removed, RemovedForGood, Resumed, Resumes, Superseded, Untrusted,
     };
     matches!(
         consequence,
@@ -252,6 +252,7 @@ const fn is_about_license(consequence: &Consequence<'_>) -> bool {
             | RemovedForGood(_)
             | Superseded(_)
             | Resumed { .. }
+            | Resumes { .. }
             | Untrusted(_)
             | EarlierExpiry(_)
             | Overlap { .. }
