@@ -12,11 +12,10 @@ use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::usage::day::first_kept;
 use quartermaster_core::projection::slave;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::Zone;
-use quartermaster_types::api::{Attention, AttentionItem, Date, Identity, Timestamp};
+use quartermaster_types::api::{Attention, AttentionItem, Identity, Timestamp};
 use quartermaster_types::duration;
 use tokio::time::Instant;
 
@@ -83,11 +82,6 @@ impl Visit {
     /// Returns a slave's label, or else its id.
     pub(super) fn label<'a>(&'a self, id: &'a str) -> &'a str {
         slave::label(&self.state, id)
-    }
-
-    /// Returns true if the usage of a day is still kept by slave.
-    pub(super) fn keeps_slaves_on(&self, day: Date) -> bool {
-        day >= Date::from(first_kept(&self.state))
     }
 
     pub(super) fn is_disabled(&self, user: &str) -> bool {

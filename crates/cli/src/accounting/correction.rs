@@ -40,6 +40,14 @@ pub(super) async fn run(context: &Context, mut request: NewCorrection) -> Result
     let out = context.out;
     let rows = result.rows(pointer!(CorrectedUsage.days));
     out.either(&result.json, || if out.is_csv() { out.table(rows, &COLUMNS) } else { table(&result.days) })?;
+    for one in result.pools.iter().filter(|_| context.client.is_dry_run()) {
+        let (pool, day) = (one.pool.as_deref().unwrap_or(Statement::NO_POOL), one.day);
+        print::say(&format!(
+            "{pool} would be billed {} for {day}, instead of {}",
+            human(one.bytes),
+            human(one.before_bytes)
+        ));
+    }
     for note in &result.notes {
         print::say(&format!("note: {note}"));
     }

@@ -140,6 +140,8 @@ history.replaceState(history.state, "", location.href);
 
 /** Restores a form's input and original version after Back. Secrets and the idempotency key are not stored. */
 function keepTyped(form) {
+  // The sign-in form stands in for another one at the same address, which must not get its input.
+  if (form.elements._user) return;
   const isKept = (input) =>
     input.name &&
     !["password", "file", "radio"].includes(input.type) &&

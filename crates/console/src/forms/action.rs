@@ -114,12 +114,6 @@ impl Action {
         matches!(self.flow, Flow::License(Purpose::Renew))
     }
 
-    /// Returns true if the action has a journal record that can hold a reason. Membership changes go through Raft
-    /// directly, and have none.
-    pub(super) fn takes_reason(&self) -> bool {
-        self.writes() && self.subject != Subject::Member
-    }
-
     pub(super) fn writes(&self) -> bool {
         !self.route().reads()
     }

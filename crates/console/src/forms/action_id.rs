@@ -33,6 +33,8 @@ pub(crate) enum ActionId {
     CorrectDay,
     AddRefusedUsage,
     UndoCorrection,
+    MoveUsage,
+    UndoMove,
     DropEstimate,
     AdjustPool,
     UndoAdjustment,

@@ -383,7 +383,7 @@ const SEATS: &[Action] = &[
     },
     Action {
         subject: Subject::Seat,
-        effect: "You lose your position in the queue.",
+        effect: "A job that is still waiting loses its position in the queue. If it has started since, it loses its seat.",
         ..action(ActionId::LeaveQueue, "Leave queue", "Leave queue", "returnSession")
     },
     Action {
@@ -394,7 +394,8 @@ const SEATS: &[Action] = &[
             Kind::Flag,
             "The borrower's proof stays valid until it expires. This does not work for a site-bound license.",
         )],
-        effect: "The seat goes to the next client in the queue at once. Its program only stops at its next heartbeat.",
+        effect: "A held seat goes to the next client in the queue at once, and its program only stops at its next \
+            heartbeat. A waiting job loses its position.",
         confirm: Confirm::Name,
         ..action(ActionId::ReleaseSeat, "Release seat", "Release", "releaseSession")
     },
@@ -530,8 +531,8 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: USER,
         fields: &[PASSWORD, field(password::END_TOKENS, "API tokens", Kind::EndTokens, "")],
-        effect: "This ends the user's other sign-ins and their seats, and clears their lockouts. If you set your own \
-            password, the seats that your API tokens have taken stay.",
+        effect: "This ends the user's other sign-ins, and clears their lockouts. A seat only ends if a warning here says so. \
+            To end all of a user's seats and waiting jobs, disable the user.",
         then: NextStep::Page("user"),
         flow: Flow::Password,
         ..action(ActionId::SetPassword, "Set password", "Set password", "setPassword")

@@ -17,10 +17,11 @@ const DAY_OF_RANGE: Field = field("day", "First day", Kind::Date, "");
 const TO: Field = field("to", "Last day", Kind::Date, "");
 const POOL: Field = field("pool", "Pool", Kind::NameOrNull, "Leave empty for the usage of slaves without a pool.");
 const INDEX: Field = field("index", "Index", Kind::NameOrNull, "Only needed if you bill by index.");
+const ONE_POOL: Field = field("pool", "Pool", Kind::NameOrNull, "Only needed if the slave was in several.");
 const FIGURE: &[Field] = &[
     DAY,
     field("set_bytes", "Usage of the whole day", Kind::Bytes, "The right figure, such as 12GB."),
-    field("pool", "Pool", Kind::NameOrNull, "Only needed if the slave was in several on that day."),
+    ONE_POOL,
     INDEX,
 ];
 
@@ -46,16 +47,30 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         subject: Subject::Refusal,
         fields: FIGURE,
-        effect: "The form has their sum. If the day already includes the refused usage, accept the entry instead.",
+        effect: "The form has its sum with the day's figure in that pool. If the day already includes the refused usage, accept the entry instead.",
         also_needs: Some(Right::ManageTrust),
         body: entries::correction,
         ..on_entry(ActionId::AddRefusedUsage, "Add refused usage", "Add", "correctUsage")
     },
     Action {
-        fields: &[FROM, TO],
-        effect: "The slave's reports are billed again, in the pool that has counted them.",
+        fields: &[FROM, TO, ONE_POOL],
+        effect: "The slave's reports are billed again, in the pool that has counted them. Refused usage that a figure \
+            has added leaves the bill, and does not return as an entry.",
         body: |slave, fields| with_fields(fields, json!({"slaves": [slave], "undo": true})),
         ..on_entry(ActionId::UndoCorrection, "Undo correction", "Undo", "correctUsage")
+    },
+    Action {
+        fields: &[FROM, TO, field("move_to", "Bill to", Kind::Pool, ""), ONE_POOL],
+        effect: "The slave's usage on these days is billed to another pool. Its new reports stay in their own pool.",
+        body: |slave, fields| with_fields(fields, json!({"slaves": [slave]})),
+        ..on_entry(ActionId::MoveUsage, "Move past usage", "Move past usage", "correctUsage")
+    },
+    Action {
+        subject: Subject::Move,
+        fields: &[FROM, TO, field("pool", "Original pool", Kind::Name, "")],
+        effect: "The usage is billed to the pool that has counted it again. A corrected figure stays.",
+        body: entries::move_back,
+        ..on_entry(ActionId::UndoMove, "Undo move", "Undo", "correctUsage")
     },
     Action {
         fields: &[FROM, TO],
@@ -66,6 +81,8 @@ pub(super) const ACTIONS: &[Action] = &[
         ..on_entry(ActionId::DropEstimate, "Drop estimate", "Drop", "correctUsage")
     },
     Action {
+        subject: Subject::Refusal,
+        flow: Flow::Adjustment,
         fields: &[
             DAY,
             POOL,
@@ -73,13 +90,15 @@ pub(super) const ACTIONS: &[Action] = &[
             field("subtract", "Subtract it", Kind::Flag, ""),
             INDEX,
         ],
-        effect: "The usage by slave is no longer kept for this day, so the amount is added to its pool.",
+        effect: "The slave's figure cannot be set for this day, so the amount changes its pool, on top of any earlier \
+            adjustment.",
         body: entries::adjustment,
         ..on_entry(ActionId::AdjustPool, "Adjust pool", "Adjust", "adjustUsage")
     },
     Action {
         fields: &[DAY, POOL, INDEX],
-        effect: "The pool's adjustment of this day is removed. The entries that it has settled are open again.",
+        effect: "The pool's adjustment of this day is removed, and the missing data or overlaps that it has settled are \
+            open again. Refused usage that it has added leaves the bill, and does not return as an entry.",
         body: |_, fields| with_fields(fields, json!({"bytes": 0, "settle": false})),
         ..on_entry(ActionId::UndoAdjustment, "Undo adjustment", "Undo", "adjustUsage")
     },

@@ -126,6 +126,12 @@ impl<'a> Draft<'a> {
         Ok(Call { key, reason, condition, ..call })
     }
 
+    /// Returns a hash of what a request does. Its URL is taken without what the flow remembers of the preview itself.
+    fn fingerprint(&self, call: &Call) -> Result<String> {
+        let url = self.action.call(self.visit.param("name"), &self.values)?.url;
+        Ok(fingerprint(&[format!("{} {}?{}\n", call.method, url.path, url.query()).as_bytes(), &call.body].concat()))
+    }
+
     fn field(&self, kind: Kind) -> Option<&'static Field> {
         self.action.fields.iter().find(|field| field.kind == kind)
     }
@@ -242,7 +248,9 @@ impl<'a> Draft<'a> {
         let one_time = self.action.flow.generate_password(self.visit, &mut self.values);
         let call = self.call()?;
 
-        if self.needs_preview() && self.values.get(PREVIEWED) != fingerprint(&call.body) {
+        let has_preview =
+            self.needs_preview() || (self.action.confirm == Confirm::Name && !self.action.fields.is_empty());
+        if has_preview && self.values.get(PREVIEWED) != self.fingerprint(&call)? {
             return Ok(None);
         }
         if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
@@ -266,7 +274,8 @@ impl<'a> Draft<'a> {
         let Some(password) = one_time else { return self.success_response(response).await.map(Some) };
 
         let mut lead = api::warnings(&response);
-        lead.push("Give the password to the user.".to_owned());
+        let user = if self.current.label.is_empty() { self.values.get("name").trim() } else { &self.current.label };
+        lead.push(format!("Give the password to {user}."));
         Ok(Some(self.secret_page("The one-time password", &lead.join(" "), password)))
     }
 
@@ -505,7 +514,8 @@ impl<'a> Draft<'a> {
         };
         self.action.flow.remember(&mut self.values, &response);
         consequences.remember(&mut self.values);
-        self.values.set(PREVIEWED, fingerprint(&call.body));
+        let fingerprint = self.fingerprint(&call)?;
+        self.values.set(PREVIEWED, fingerprint);
         Ok(preview)
     }
 
@@ -545,7 +555,7 @@ impl<'a> Draft<'a> {
         inputs.extend(fields);
         action.flow.add_inputs(self.visit, &self.values, &mut inputs);
 
-        if action.takes_reason() {
+        if action.writes() {
             let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
             inputs.push(action.flow.describe_reason(reason));
         }

@@ -1,6 +1,6 @@
-//! The forms that close a month: they correct a day, accept an entry of a statement, or forget retired slaves.
+//! The forms that close a month: they correct or move a day, accept an entry of a statement, or forget retired slaves.
 //!
-//! A link to such a form names the slave, the days and the pool, and carries the query of the statement to return to. A
+//! A link to such a form names the slave, the days and the pool, and carries the query of the page to return to. A
 //! dry run does not say which entries a request would settle, so the preview looks them up in the statement of its days.
 
 use std::collections::BTreeSet;
@@ -8,10 +8,13 @@ use std::collections::BTreeSet;
 use hyper::Method;
 use quartermaster_api::request::split_query;
 use quartermaster_api::response::Response;
-use quartermaster_types::api::{CorrectedUsage, Date, MissingData, MissingReason, Statement, UsageHistory, range_text};
-use quartermaster_types::quantity::human;
+use quartermaster_types::api::{
+    BilledDay, CorrectedUsage, Date, LossKind, OpenEntry, RemedyAction, Statement, range_text,
+};
+use quartermaster_types::quantity::{bytes, human};
 use serde_json::{Value, json};
 
+use super::draft::was_processed;
 use super::subject::SubjectState;
 use super::{ActionId, Values, button};
 use crate::api::{Call, Problem, Result, body};
@@ -19,8 +22,10 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Choice, Control, Link, Section, Table};
 use crate::visit::Visit;
 
-/// The parameter with the statement's query.
+/// The parameters with the query of the page that has led to the form, and with its name unless it is the statement.
 const BACK: &str = "back";
+const PAGE: &str = "page";
+const PAGES: [&str; 2] = ["pool", "slave"];
 /// The field with the slaves to forget.
 pub(super) const RETIRED: &str = "retired";
 /// Maximum number of slaves that one form forgets.
@@ -34,35 +39,62 @@ pub(crate) struct Target<'a> {
     pub(crate) pool: Option<&'a str>,
     pub(crate) index: Option<&'a str>,
     pub(crate) days: (Date, Date),
+    /// The change that a row shows. A form for a new change takes only its sign.
+    pub(crate) bytes: Option<i64>,
 }
 
 impl<'a> Target<'a> {
     pub(crate) const fn new(slave: &'a str, pool: Option<&'a str>, days: (Date, Date)) -> Target<'a> {
-        Target { slave, pool, index: None, days }
+        Target { slave, pool, index: None, days, bytes: None }
     }
 
     /// Returns the buttons for those of the actions that the user may perform.
     pub(crate) fn buttons(self, visit: &Visit, ids: &[ActionId]) -> Vec<Link> {
         let (from, to) = self.days;
         let here = visit.here();
-        let back = if here.path == Url::page("statement").path { here } else { of_days(Url::page(""), from, to) };
+        let page = PAGES.into_iter().find(|page| Url::page(page).path == here.path);
+        let returns_here = page.is_some() || here.path == Url::page("statement").path;
+        let back = if returns_here { here } else { of_days(Url::page(""), from, to) };
 
         let mut links: Vec<Link> = ids.iter().filter_map(|id| button(visit, *id, self.slave)).collect();
         for link in &mut links {
             let url = of_days(link.url.clone(), from, to).with("pool", self.pool.unwrap_or_default());
-            link.url = url.with("index", self.index.unwrap_or_default()).with(BACK, back.query());
+            let url = url.with("index", self.index.unwrap_or_default());
+            let url = url.with("bytes", self.bytes.map_or_default(|bytes| bytes.to_string()));
+            link.url = url.with(PAGE, page.unwrap_or_default()).with(BACK, back.query());
         }
         links
     }
+}
+
+/// Returns a button for each remedy of an entry. `period` is that of its statement.
+pub(crate) fn remedy_buttons(visit: &Visit, entry: &OpenEntry, period: (Date, Date)) -> Vec<Link> {
+    let target = Target::new(&entry.slave, entry.pool.as_deref(), (entry.from, entry.to));
+    let buttons = entry.remedies.iter().flat_map(|remedy| {
+        let (action, target) = match remedy.action {
+            RemedyAction::Forget => (ActionId::ForgetSlaves, Target::new(&entry.slave, None, period)),
+            RemedyAction::SetDay if remedy.bytes.is_some() => (ActionId::AddRefusedUsage, target),
+            RemedyAction::SetDay => (ActionId::CorrectDay, target),
+            RemedyAction::AddToPool => (ActionId::AdjustPool, target),
+            RemedyAction::SubtractFromPool => (ActionId::AdjustPool, Target { bytes: Some(-1), ..target }),
+            RemedyAction::DropEstimate => (ActionId::DropEstimate, target),
+            RemedyAction::Accept => (ActionId::AcceptLoss, target),
+            // Only a script can report its days.
+            _ => return Vec::new(),
+        };
+        target.buttons(visit, &[action])
+    });
+    buttons.collect()
 }
 
 fn of_days(url: Url, from: impl ToString, to: impl ToString) -> Url {
     url.with("from", from).with("to", to)
 }
 
-/// Returns the statement that has led to the form.
+/// Returns the page that has led to the form.
 pub(super) fn return_url(visit: &Visit) -> Url {
-    Url { pairs: split_query(visit.param(BACK)).unwrap_or_default(), ..Url::page("statement") }
+    let page = PAGES.into_iter().find(|page| *page == visit.param(PAGE)).unwrap_or("statement");
+    Url { pairs: split_query(visit.param(BACK)).unwrap_or_default(), ..Url::page(page) }
 }
 
 /// Returns the values that the link to a form supplies.
@@ -72,21 +104,51 @@ pub(super) fn subject(visit: &Visit) -> SubjectState {
     SubjectState { label: visit.label(name).to_owned(), values, ..SubjectState::default() }
 }
 
-/// Like [`subject`], with the figure that the day would have if its refused usage were added.
+/// Like [`subject`], with the amount that bills the day's refused usage. The amount is read now, because the link may be old.
 pub(super) async fn refusal(visit: &Visit) -> Result<SubjectState> {
-    let (slave, day) = (visit.name()?, visit.param("from"));
-    let statement: Statement = visit.api.get(of_days(Url::api("statement"), day, day)).await?;
-    let refusals = statement.excluded_adjustments.iter().filter(|one| one.late && one.slave.as_deref() == Some(slave));
-    let refused = refusals.map(|one| one.bytes.unsigned_abs()).fold(0, u64::saturating_add);
-
-    let url = of_days(Url::api("usage/days"), day, day).with("by", "slave").with("name", slave);
-    let history: UsageHistory = visit.api.get(url).await?;
-    let billed = history.days.iter().flat_map(|day| &day.rows).map(|row| row.used_bytes).fold(0, u64::saturating_add);
-
     let mut state = subject(visit);
-    state.values["set_bytes"] = billed.saturating_add(refused).into();
-    state.details = format!("The slave has {} on {day}, and {} more was refused.", human(billed), human(refused));
+    let subtracts = visit.param("bytes").starts_with('-');
+    state.values["subtract"] = subtracts.into();
+
+    let (day, pool) = (visit.param("from"), non_empty(visit.param("pool")));
+    let entries = if day.is_empty() || subtracts { Vec::new() } else { statement(visit, day, day).await?.entries };
+    let mut refusals = entries.iter().filter(|entry| entry.kind == LossKind::Refused && entry.pool.as_deref() == pool);
+    let Some(entry) = refusals.find(|entry| entry.slave == visit.param("name")) else { return Ok(state) };
+    for remedy in &entry.remedies {
+        match remedy.action {
+            RemedyAction::SetDay => state.values["set_bytes"] = remedy.bytes.into(),
+            RemedyAction::AddToPool => state.values["bytes"] = remedy.bytes.into(),
+            _ => {}
+        }
+    }
+    state.details = format!("On {day}, {}.", entry.cause);
     Ok(state)
+}
+
+/// Like [`subject`], with the pool from which a row's usage was moved.
+pub(super) async fn moved(visit: &Visit) -> Result<SubjectState> {
+    let (mut state, day) = (subject(visit), visit.param("from"));
+    let Some(received) = visit.param("bytes").parse::<i64>().ok().filter(|bytes| *bytes > 0) else { return Ok(state) };
+
+    let rows = statement(visit, day, day).await?.adjustments;
+    let origin =
+        rows.iter().find(|one| one.moved && one.bytes == -received && one.slave.as_deref() == visit.name().ok());
+    if origin.is_some_and(|origin| origin.pool.is_none()) {
+        let problem = Problem::bad_input("this usage was in no pool, so it cannot be moved back");
+        return Err(
+            problem.hint("press Undo on the statement's row without a pool, which also removes a corrected figure")
+        );
+    }
+    state.values["pool"] = origin.and_then(|origin| origin.pool.clone()).into();
+    Ok(state)
+}
+
+async fn statement(visit: &Visit, from: &str, to: &str) -> Result<Statement> {
+    visit.api.get(of_days(Url::api("statement"), from, to)).await
+}
+
+fn non_empty(text: &str) -> Option<&str> {
+    Some(text.trim()).filter(|text| !text.is_empty())
 }
 
 /// Adds constant fields to those of a form, and returns the request's body.
@@ -104,11 +166,46 @@ pub(super) fn correction(slave: &str, fields: Value) -> String {
     with_fields(fields.into(), json!({"slaves": [slave], "from": day, "to": day}))
 }
 
-/// Returns the body that adds to a pool's day, or subtracts from it.
+/// Returns the body that moves a slave's days back to the pool that has counted them.
+pub(super) fn move_back(slave: &str, fields: Value) -> String {
+    let pool = fields["pool"].clone();
+    with_fields(fields, json!({"slaves": [slave], "move_to": pool}))
+}
+
+/// Returns the body with the amount by which a pool's day changes. [`adjust`] adds the earlier adjustment.
 pub(super) fn adjustment(_: &str, fields: Value) -> String {
     let bytes = fields["bytes"].as_i64().map(|bytes| if fields["subtract"] == true { -bytes } else { bytes });
     let [day, pool, index] = ["day", "pool", "index"].map(|name| &fields[name]);
-    json!({"day": day, "pool": pool, "index": index, "bytes": bytes, "keep_earlier": true}).to_string()
+    json!({"day": day, "pool": pool, "index": index, "bytes": bytes}).to_string()
+}
+
+/// Replaces a pool's adjustment with its sum with the form's amount.
+pub(super) async fn adjust(visit: &Visit, values: &Values, call: &Call) -> Result<Response> {
+    let mut body: Value = serde_json::from_slice(&call.body).unwrap_or_default();
+    let earlier = earlier_adjustment(&statement(visit, values.get("day"), values.get("day")).await?, values);
+
+    // After a double click, the adjustment already is the sum, and the API recognizes the repeated request.
+    let is_repeated = was_processed(visit, &call.key).await;
+    let amount = if is_repeated { 0 } else { body["bytes"].as_i64().unwrap_or(0) };
+    body["bytes"] = earlier.saturating_add(amount).into();
+    visit.api.write(&Call { body: body.to_string().into(), ..call.clone() }).await
+}
+
+/// Returns the adjustment of the pool and index that a form names, given the statement of its day.
+fn earlier_adjustment(statement: &Statement, values: &Values) -> i64 {
+    let [pool, index] = ["pool", "index"].map(|name| non_empty(values.get(name)));
+    let mut of_pools = statement.adjustments.iter().filter(|one| !one.late && one.slave.is_none());
+    of_pools.find(|one| one.pool.as_deref() == pool && one.index.as_deref() == index).map_or(0, |one| one.bytes)
+}
+
+/// Words an error about a correction for a reader who has a form instead of options.
+pub(super) fn for_form(mut problem: Problem) -> Problem {
+    let message = problem.message.replace("with --pool", "in the field Pool");
+    problem.message = match message.split_once("first run: quartermaster usage adjust") {
+        Some((reason, _command)) => format!("{reason}first press Undo on that correction"),
+        None => message,
+    };
+    problem
 }
 
 /// What a form does to the statement of its days.
@@ -119,42 +216,92 @@ pub(super) struct Effects {
     pub(super) consequences: Vec<String>,
 }
 
-/// An entry that holds `final`.
-struct OpenEntry<'a> {
-    slave: &'a str,
-    pool: Option<&'a str>,
-    days: String,
-    cause: String,
-}
-
 /// Describes a request, given the response to its dry run.
 pub(super) async fn effects(visit: &Visit, id: ActionId, values: &Values, response: &Response) -> Result<Effects> {
-    let mut effects = Effects::default();
+    let [from, to] = ["from", "to"].map(|name| values.get(if values.has(name) { name } else { "day" }));
+    let statement = statement(visit, from, to).await?;
+    let is_of_pool = matches!(id, ActionId::AcceptPoolLosses | ActionId::AdjustPool | ActionId::UndoAdjustment);
+    let (name, pool) = (visit.param("name"), non_empty(values.get("pool")));
+    let is_affected = |slave: Option<&str>, of: &Option<String>| {
+        if is_of_pool { of.as_deref() == pool } else { slave == Some(name) }
+    };
+
+    // Somebody else may correct the same days before the confirmation.
+    let earlier = statement.adjustments.iter().filter(|one| !one.late && is_affected(one.slave.as_deref(), &one.pool));
+    let earlier = earlier.map(|one| format!("{} {:?} {} {};", one.day, one.pool, one.bytes, one.reason));
+    let mut effects = Effects { sections: Vec::new(), consequences: vec![earlier.collect()] };
+
+    let mut adjustment = 0;
     if let Ok(corrected) = body::<CorrectedUsage>(response) {
-        effects.sections.push(figures(&corrected));
+        effects.sections.extend([figures(&corrected), bills(&corrected.pools)]);
         // Today's usage grows all the time.
         let closed = corrected.days.iter().filter(|one| one.day < visit.clock.days_ago(0));
         effects.consequences.extend(closed.map(|one| format!("{} {:?} {}", one.day, one.pool, one.reported_bytes)));
+    } else if matches!(id, ActionId::AdjustPool | ActionId::UndoAdjustment) {
+        let earlier = earlier_adjustment(&statement, values);
+        let amount = i64::try_from(bytes(values.get("bytes")).unwrap_or(0)).unwrap_or(i64::MAX);
+        let amount = if values.get("subtract").is_empty() { amount } else { -amount };
+        let change = if id == ActionId::AdjustPool { amount } else { -earlier };
+        adjustment = earlier.saturating_add(change);
+
+        let rows = statement.pools.iter().filter(|row| row.name.as_deref() == pool);
+        let before_bytes = rows.map(|row| row.used_bytes).fold(0, u64::saturating_add);
+        let bytes = before_bytes.saturating_add_signed(change);
+        let day = BilledDay { day: statement.from, pool: pool.map(str::to_owned), before_bytes, bytes };
+        effects.sections.push(bills(&[day]));
     }
 
-    let [from, to] = ["from", "to"].map(|name| values.get(if values.has(name) { name } else { "day" }));
-    let statement: Statement = visit.api.get(of_days(Url::api("statement"), from, to)).await?;
-    let (slave, pool) = (visit.param("name"), Some(values.get("pool").trim()).filter(|pool| !pool.is_empty()));
-    let (title, mut entries) = match id {
-        ActionId::ReopenLoss => ("Entries that are open again", accepted_entries(&statement)),
-        ActionId::UndoCorrection | ActionId::UndoAdjustment | ActionId::DropEstimate => return Ok(effects),
-        _ => ("Entries that this settles", open_entries(&statement)),
+    // An adjustment that adds settles the missing data, and one that subtracts the overlaps.
+    let is_settled = |kind| match kind {
+        _ if id != ActionId::AdjustPool || adjustment == 0 => true,
+        LossKind::Estimate => false,
+        kind => (kind == LossKind::Overlap) == (adjustment < 0),
     };
-    let is_of_pool = matches!(id, ActionId::AcceptPoolLosses | ActionId::AdjustPool);
-    entries.retain(|entry| if is_of_pool { entry.pool == pool } else { entry.slave == slave });
+    let (title, entries): (_, Vec<_>) = match id {
+        ActionId::ReopenLoss => {
+            let losses = statement.accepted_losses.iter().filter(|one| is_affected(Some(&one.slave), &one.pool));
+            (
+                "Entries that are open again",
+                losses.map(|one| (&one.slave, range_text(one.from, one.to), &one.cause)).collect(),
+            )
+        }
+        ActionId::UndoCorrection
+        | ActionId::UndoAdjustment
+        | ActionId::DropEstimate
+        | ActionId::MoveUsage
+        | ActionId::UndoMove => return Ok(effects),
+        _ => {
+            let open =
+                statement.entries.iter().filter(|one| is_affected(Some(&one.slave), &one.pool) && is_settled(one.kind));
+            (
+                "Entries that this settles",
+                open.map(|one| (&one.slave, range_text(one.from, one.to), &one.cause)).collect(),
+            )
+        }
+    };
 
-    effects.consequences.extend(entries.iter().map(|entry| format!("{} {} {}", entry.slave, entry.days, entry.cause)));
-    let row = |entry: OpenEntry<'_>| {
-        vec![Cell::text(visit.label(entry.slave)), Cell::text(entry.days), Cell::text(entry.cause)]
-    };
-    let table = Table::new(&["Slave", "Days", "Cause"], entries.into_iter().map(row));
+    effects.consequences.extend(entries.iter().map(|(slave, days, cause)| format!("{slave} {days} {cause}")));
+    let rows = entries
+        .iter()
+        .map(|(slave, days, cause)| vec![Cell::text(visit.label(slave)), Cell::text(days), Cell::text(cause)]);
+    let table = Table::new(&["Slave", "Days", "Cause"], rows);
     effects.sections.push(Section::new(title).block(table.or("There are none on these days.")));
     Ok(effects)
+}
+
+fn bills(days: &[BilledDay]) -> Section {
+    let rows = days.iter().map(|one| {
+        let sign = if one.bytes < one.before_bytes { '-' } else { '+' };
+        vec![
+            Cell::text(one.day.to_string()),
+            Cell::text(one.pool.as_deref().unwrap_or(Statement::NO_POOL)),
+            Cell::bytes(one.before_bytes),
+            Cell::bytes(one.bytes),
+            Cell::figure(format!("{sign}{}", human(one.bytes.abs_diff(one.before_bytes)))),
+        ]
+    });
+    let table = Table::new(&["Day", "Pool", "Before", "After", "Change"], rows);
+    Section::new("What the pools are billed").block(table.or("No pool's bill changes."))
 }
 
 fn figures(corrected: &CorrectedUsage) -> Section {
@@ -175,63 +322,29 @@ fn figures(corrected: &CorrectedUsage) -> Section {
         .blocks(adjustments.chain(corrected.notes.iter().cloned()).map(Block::text))
 }
 
-fn open_entries(statement: &Statement) -> Vec<OpenEntry<'_>> {
-    let missing = statement.missing_data.iter().filter(|one| one.reason != MissingReason::Forgotten);
-    let missing = missing.map(|one| OpenEntry::new(&one.slave, &one.pool, one.days(), one.cause()));
-    let overlaps = statement.possible_overlaps.iter().map(|one| {
-        OpenEntry::new(
-            &one.slave,
-            &one.pool,
-            one.day.to_string(),
-            format!("up to {} may be counted twice", human(one.bytes)),
-        )
-    });
-    let estimates = statement.open_estimates.iter().map(|one| {
-        OpenEntry::new(
-            &one.slave,
-            &one.pool,
-            range_text(one.from, one.to),
-            format!("estimates add {}", human(one.bytes)),
-        )
-    });
-    let refusals = statement.excluded_adjustments.iter().filter(|one| one.late).map(|one| {
-        let slave = one.slave.as_deref().unwrap_or_default();
-        OpenEntry::new(slave, &one.pool, one.day.to_string(), format!("{}: {}", one.change(), one.reason))
-    });
-    missing.chain(overlaps).chain(estimates).chain(refusals).collect()
-}
-
-fn accepted_entries(statement: &Statement) -> Vec<OpenEntry<'_>> {
-    let losses = statement.accepted_losses.iter();
-    losses.map(|one| OpenEntry::new(&one.slave, &one.pool, range_text(one.from, one.to), one.cause.clone())).collect()
-}
-
-impl<'a> OpenEntry<'a> {
-    fn new(slave: &'a str, pool: &'a Option<String>, days: String, cause: String) -> OpenEntry<'a> {
-        OpenEntry { slave, pool: pool.as_deref(), days, cause }
-    }
-}
-
-/// Returns true if an entry is about a slave that is still silent.
-pub(crate) fn can_forget(visit: &Visit, entry: &MissingData) -> bool {
-    entry.reason == MissingReason::Silent && visit.knows_slave(&entry.slave)
+/// Returns true if an entry's slave can be forgotten.
+pub(crate) fn can_forget(entry: &OpenEntry) -> bool {
+    entry.remedies.iter().any(|remedy| remedy.action == RemedyAction::Forget)
 }
 
 /// Returns the first entry of each silent slave in the period that the link to the form names.
-async fn silent_slaves(visit: &Visit) -> Result<Vec<MissingData>> {
-    let url = of_days(Url::api("statement"), visit.param("from"), visit.param("to"));
-    let mut entries = visit.api.get::<Statement>(url).await?.missing_data;
+async fn silent_slaves(visit: &Visit) -> Result<Vec<OpenEntry>> {
+    let mut entries = statement(visit, visit.param("from"), visit.param("to")).await?.entries;
     let mut slaves = BTreeSet::new();
-    entries.retain(|entry| can_forget(visit, entry) && slaves.insert(entry.slave.clone()));
+    entries.retain(|entry| can_forget(entry) && slaves.insert(entry.slave.clone()));
     Ok(entries)
 }
 
 /// Returns a checkbox for each silent slave. Those that hold the statement come first.
 pub(super) async fn picker(visit: &Visit) -> Control {
     let entries = silent_slaves(visit).await.unwrap_or_default();
-    let choice = |entry: &MissingData| {
+    let choice = |entry: &OpenEntry| {
         let pool = entry.pool.as_deref().unwrap_or(Statement::NO_POOL);
-        Choice::new(&entry.slave, visit.label(&entry.slave), &format!("{pool}, silent on {}", entry.days()))
+        Choice::new(
+            &entry.slave,
+            visit.label(&entry.slave),
+            &format!("{pool}, silent on {}", range_text(entry.from, entry.to)),
+        )
     };
     Control::Checkboxes(entries.iter().take(MAX_RETIRED).map(choice).collect())
 }

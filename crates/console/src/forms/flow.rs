@@ -34,6 +34,8 @@ pub(super) enum Flow {
     Members,
     /// Corrects some days or settles their entries, with a reason that the statement shows.
     Entry,
+    /// Like `Entry`, for an amount that is added to a pool's earlier adjustment.
+    Adjustment,
     /// Forgets several slaves, with a request for each.
     Retirement,
 }
@@ -76,7 +78,7 @@ impl Flow {
 
     /// Says on the input for the reason who will read it.
     pub(super) fn describe_reason(self, input: Input) -> Input {
-        if self == Flow::Entry {
+        if matches!(self, Flow::Entry | Flow::Adjustment) {
             return Input {
                 hint: "Everyone who can read the statement may see this reason.",
                 is_required: true,
@@ -108,7 +110,11 @@ impl Flow {
     /// Sends a form's request, or its dry run. Returns the last response.
     pub(super) async fn write(self, visit: &Visit, values: &Values, call: &Call) -> Result<Response> {
         match self {
-            Flow::Entry if call.reason.is_empty() => Err(Problem::bad_input("Reason: this field is required")),
+            Flow::Entry | Flow::Adjustment if call.reason.is_empty() => {
+                Err(Problem::bad_input("Reason: this field is required"))
+            }
+            Flow::Entry => visit.api.write(call).await.map_err(entries::for_form),
+            Flow::Adjustment => Box::pin(entries::adjust(visit, values, call)).await,
             Flow::Token => token::write(visit, call).await,
             Flow::Retirement => entries::forget(visit, values, call).await,
             _ => visit.api.write(call).await,
@@ -124,7 +130,7 @@ impl Flow {
         dry_run: &Response,
     ) -> Result<Option<Effects>> {
         Ok(match self {
-            Flow::Entry => Some(Box::pin(entries::effects(visit, id, values, dry_run)).await?),
+            Flow::Entry | Flow::Adjustment => Some(Box::pin(entries::effects(visit, id, values, dry_run)).await?),
             Flow::Retirement => Some(entries::retirement(visit, values)),
             _ => None,
         })

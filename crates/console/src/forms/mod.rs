@@ -29,7 +29,7 @@ use action::{Action, Confirm};
 pub(super) use action_id::ActionId;
 pub(super) use actions::{SEAT_RULES, SETTINGS};
 use draft::{Draft, ETAG, KEY, REASON};
-pub(super) use entries::{Target, can_forget};
+pub(super) use entries::{Target, can_forget, remedy_buttons};
 pub(super) use field::pool_filter_control;
 use field::{Kind, is_private_key};
 use hyper::StatusCode;

@@ -88,7 +88,8 @@ pub(super) fn for_display(warnings: &str) -> String {
     {
         text = format!("{before}press Accept expiry on its page{after}");
     }
-    text.replace("run: quartermaster group activate", "under Installed, activate the group")
+    text.replace("add the new one with --instead-of, or remove it", "press Replace or Remove on its page")
+        .replace("run: quartermaster group activate", "under Installed, activate the group")
 }
 
 /// Rewrites the bytes in use in the API's warnings in a larger unit. They are rounded up, so that they still exceed the

@@ -48,8 +48,10 @@ pub(super) enum Subject {
     Policy,
     /// The days of a slave or a pool that the link to the form names.
     Entry,
-    /// Like `Entry`, for a day with refused usage.
+    /// Like `Entry`, for a day that may have refused usage.
     Refusal,
+    /// Like `Entry`, for usage that was moved to another pool.
+    Move,
     /// This year, up to today.
     Year,
 }
@@ -107,6 +109,7 @@ impl Subject {
             Subject::Policy => policy(visit).await,
             Subject::Entry => Ok(entries::subject(visit)),
             Subject::Refusal => entries::refusal(visit).await,
+            Subject::Move => entries::moved(visit).await,
             Subject::Year => {
                 let today = visit.clock.days_ago(0);
                 Ok(SubjectState::new(visit, json!({"from": format!("{}-01-01", today.0.year()), "to": today})))

@@ -92,7 +92,10 @@ fn installed_state(visit: &Visit, license: &License, is_lapsing: bool) -> Cell {
         (LicenseState::Expired, false) => Cell::badge(Tone::Info, "expired"),
         _ => state(visit, license),
     };
-    license.superseded_by.iter().fold(state, |state, id| state.note(format!("License {id:.8} is in force")))
+    let link = |state: Cell, id: &String| {
+        state.note("Another license is in force").link(visit.page("license").with("name", id))
+    };
+    license.superseded_by.iter().fold(state, link)
 }
 
 /// Lists the license groups. Splunk's predefined groups always exist, so those without a license are collapsed.

@@ -1,63 +1,99 @@
 //! The sections about a statement's entries. An entry that holds `final` has the buttons that settle it.
 
+use std::collections::BTreeMap;
+
 use quartermaster_types::api::{
-    AcceptedLoss, ClosingTask, Date, MissingData, MissingReason, OpenEstimate, PossibleOverlap, Statement,
-    UsageAdjustment, range_text,
+    AcceptedLoss, ClosingTask, Date, LossKind, MissingData, MissingReason, OpenEntry, Statement, UsageAdjustment,
+    range_text,
 };
 
 use super::period_form::MAX_ROWS;
-use crate::forms::{ActionId, Target, can_forget};
+use crate::forms::{ActionId, Target, can_forget, remedy_buttons};
 use crate::view::{Block, Cell, Section, Table};
 use crate::visit::Visit;
 
+/// Finds the buttons for the rows of a statement's lists.
+pub(super) struct Buttons<'a> {
+    visit: &'a Visit,
+    statement: &'a Statement,
+    by_slave: BTreeMap<(&'a str, Date), Vec<&'a OpenEntry>>,
+}
+
+impl<'a> Buttons<'a> {
+    pub(super) fn new(visit: &'a Visit, statement: &'a Statement) -> Buttons<'a> {
+        let mut by_slave: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for entry in &statement.entries {
+            by_slave.entry((entry.slave.as_str(), entry.from)).or_default().push(entry);
+        }
+        Buttons { visit, statement, by_slave }
+    }
+
+    fn of(&self, slave: &str, from: Date, is_row: impl Fn(&OpenEntry) -> bool) -> Cell {
+        let entry = self.by_slave.get(&(slave, from)).and_then(|entries| entries.iter().find(|entry| is_row(entry)));
+        let period = (self.statement.from, self.statement.to);
+        Cell::links(entry.map_or_default(|entry| remedy_buttons(self.visit, entry, period)))
+    }
+
+    /// Returns the buttons that settle refused usage, or that undo an adjustment or a correction.
+    pub(super) fn of_adjustment(&self, one: &UsageAdjustment) -> Cell {
+        match &one.slave {
+            Some(slave) if one.late => {
+                self.of(slave, one.day, |entry| entry.kind == LossKind::Refused && entry.pool == one.pool)
+            }
+            _ => adjustment_buttons(self.visit, one),
+        }
+    }
+}
+
 /// Lists the missing data of a period.
-pub(super) fn section(visit: &Visit, entries: &[MissingData], period: (Date, Date)) -> Option<Section> {
+pub(super) fn section(buttons: &Buttons<'_>, entries: &[MissingData]) -> Option<Section> {
+    let Buttons { visit, statement, .. } = *buttons;
     if entries.is_empty() {
         return None;
     }
 
-    let forget = |slave| Target::new(slave, None, period).buttons(visit, &[ActionId::ForgetSlaves]);
-    let rows = entries.iter().take(MAX_ROWS).map(|entry| {
-        let target = Target::new(&entry.slave, entry.pool.as_deref(), (entry.from, entry.to));
-        let mut buttons = Vec::new();
-        if entry.holds_final {
-            buttons.extend(can_forget(visit, entry).then(|| forget(&entry.slave)).into_iter().flatten());
-            buttons.extend(
-                target.buttons(visit, &[repair(visit, entry.from, ActionId::CorrectDay), ActionId::AcceptLoss]),
-            );
-        }
-
-        let days = Cell::text(entry.days()).note(if entry.holds_final { "Not final until settled" } else { "" });
+    let rows = entries.iter().take(MAX_ROWS).map(|one| {
+        let cause = one.cause();
+        let buttons = buttons.of(&one.slave, one.from, |entry| one.holds_final && entry.cause == cause);
+        let days = Cell::text(one.days()).note(if one.holds_final { "Not final until settled" } else { "" });
         let late =
-            if entry.reason == MissingReason::Missed { "Its script can still report them with --late." } else { "" };
-        let slave = slave(visit, &entry.slave, entry.label.as_deref());
-        vec![slave, pool(entry.pool.as_deref()), days, Cell::text(entry.cause()).note(late), Cell::links(buttons)]
+            if one.reason == MissingReason::Missed { "Its script can still report them with --late." } else { "" };
+        let slave = slave(visit, &one.slave, one.label.as_deref());
+        vec![slave, pool(one.pool.as_deref()), days, Cell::text(&cause).note(late), buttons]
     });
     let table = Table::new(&["Slave", "Pool", "Days", "Cause", "Actions"], rows);
 
-    let mut links = if entries.iter().any(|entry| can_forget(visit, entry)) { forget("") } else { Vec::new() };
+    let forget: &[_] = if statement.entries.iter().any(can_forget) { &[ActionId::ForgetSlaves] } else { &[] };
+    let mut links = Target::new("", None, (statement.from, statement.to)).buttons(visit, forget);
     links.iter_mut().for_each(|link| "Forget retired slaves".clone_into(&mut link.label));
     Some(Section::new("Missing data").links(links).block(Block::Table(table)).blocks(truncation(entries.len())))
 }
 
-pub(super) fn overlaps(visit: &Visit, overlaps: &[PossibleOverlap]) -> Option<Section> {
+pub(super) fn overlaps(buttons: &Buttons<'_>) -> Option<Section> {
+    let overlaps = &buttons.statement.possible_overlaps;
     let rows = overlaps.iter().take(MAX_ROWS).map(|one| {
-        let target = Target::new(&one.slave, one.pool.as_deref(), (one.day, one.day));
-        let buttons = target.buttons(visit, &[repair(visit, one.day, ActionId::CorrectDay), ActionId::AcceptLoss]);
-        let (day, slave) = (Cell::text(one.day.to_string()), slave(visit, &one.slave, one.label.as_deref()));
-        vec![day, slave, pool(one.pool.as_deref()), Cell::bytes(one.bytes), Cell::links(buttons)]
+        let (day, slave) = (Cell::text(one.day.to_string()), slave(buttons.visit, &one.slave, one.label.as_deref()));
+        let buttons = buttons.of(&one.slave, one.day, |entry| entry.kind == LossKind::Overlap);
+        vec![day, slave, pool(one.pool.as_deref()), Cell::bytes(one.bytes), buttons]
     });
     let table = Block::Table(Table::new(&["Day", "Slave", "Pool", "Volume", "Actions"], rows));
     (!overlaps.is_empty())
         .then(|| Section::new("Possibly counted twice").block(table).blocks(truncation(overlaps.len())))
 }
 
-pub(super) fn estimates(visit: &Visit, estimates: &[OpenEstimate]) -> Option<Section> {
+pub(super) fn estimates(buttons: &Buttons<'_>) -> Option<Section> {
+    let estimates = &buttons.statement.open_estimates;
     let rows = estimates.iter().take(MAX_ROWS).map(|one| {
-        let target = Target::new(&one.slave, one.pool.as_deref(), (one.from, one.to));
-        let buttons = target.buttons(visit, &[ActionId::DropEstimate, ActionId::AcceptLoss]);
-        let (slave, days) = (slave(visit, &one.slave, one.label.as_deref()), Cell::text(range_text(one.from, one.to)));
-        vec![slave, pool(one.pool.as_deref()), days, Cell::bytes(one.bytes), Cell::links(buttons)]
+        let slave = slave(buttons.visit, &one.slave, one.label.as_deref());
+        let buttons =
+            buttons.of(&one.slave, one.from, |entry| entry.kind == LossKind::Estimate && entry.pool == one.pool);
+        vec![
+            slave,
+            pool(one.pool.as_deref()),
+            Cell::text(range_text(one.from, one.to)),
+            Cell::bytes(one.bytes),
+            buttons,
+        ]
     });
     let table = Block::Table(Table::new(&["Slave", "Pool", "Days", "Volume", "Actions"], rows));
     (!estimates.is_empty()).then(|| Section::new("Still estimated").block(table).blocks(truncation(estimates.len())))
@@ -79,23 +115,20 @@ pub(super) fn accepted(visit: &Visit, losses: &[AcceptedLoss]) -> Option<Section
     (!losses.is_empty()).then(|| Section::new("Accepted").block(table).blocks(truncation(losses.len())))
 }
 
-/// Returns the buttons that undo an adjustment or a correction, or settle refused usage.
+/// Returns the buttons of an adjustment, a correction, or late usage whose slave is not known.
 pub(super) fn adjustment_buttons(visit: &Visit, one: &UsageAdjustment) -> Cell {
-    let actions = match (one.late, one.settle_with.is_some(), &one.slave) {
-        (false, _, Some(_)) => vec![ActionId::UndoCorrection],
-        (false, _, None) => vec![ActionId::UndoAdjustment],
-        (true, true, Some(_)) => vec![repair(visit, one.day, ActionId::AddRefusedUsage), ActionId::AcceptLoss],
-        (true, true, None) => vec![ActionId::AcceptPoolLosses],
+    let actions: &[_] = match (one.late, &one.slave) {
+        // Usage cannot be moved to no pool.
+        (false, Some(_)) if one.moved && one.pool.is_some() => &[ActionId::UndoMove],
+        (false, Some(_)) => &[ActionId::UndoCorrection],
+        (false, None) => &[ActionId::UndoAdjustment],
+        (true, _) if one.settle_with.is_some() => &[ActionId::AcceptPoolLosses],
         // Late usage that was counted consists of reports.
-        (true, false, _) => Vec::new(),
+        (true, _) => &[],
     };
     let target = Target::new(one.slave.as_deref().unwrap_or_default(), one.pool.as_deref(), (one.day, one.day));
-    Cell::links(Target { index: one.index.as_deref(), ..target }.buttons(visit, &actions))
-}
-
-/// Returns the action that changes a slave's day, for as long as the cluster keeps it.
-fn repair(visit: &Visit, day: Date, of_slave: ActionId) -> ActionId {
-    if visit.keeps_slaves_on(day) { of_slave } else { ActionId::AdjustPool }
+    let target = Target { index: one.index.as_deref(), bytes: one.moved.then_some(one.bytes), ..target };
+    Cell::links(target.buttons(visit, actions))
 }
 
 pub(super) fn tasks(tasks: &[ClosingTask]) -> Option<Section> {

@@ -8,7 +8,7 @@ use quartermaster_types::quantity;
 
 use super::{own_items, top, usage};
 use crate::api::Result;
-use crate::forms::ActionId;
+use crate::forms::{ActionId, Target};
 use crate::list::{Filter, List, SEARCH, first_pages};
 use crate::url::Url;
 use crate::view::{Block, Cell, Control, Form, Input, Link, Notice, Page, Section, Table, Tone, joined};
@@ -191,11 +191,15 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
     ];
 
     let (chart, corrections) = usage::of_slave(visit, id).await;
+    let yesterday = visit.clock.days_ago(1);
+    let mut repairs = Target::new(id, None, (yesterday, yesterday)).buttons(visit, &[ActionId::CorrectDay]);
+    repairs.iter_mut().for_each(|link| "Correct a day".clone_into(&mut link.label));
+    repairs.extend(Target::new(id, None, (yesterday, yesterday)).buttons(visit, &[ActionId::MoveUsage]));
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
         .actions(visit.actions(&[ActionId::MoveSlave, ActionId::LabelSlave, ActionId::ForgetSlave], id))
         .section(own_items::of_slave(visit, &slave).await)
-        .section(Section::new("Slave").half().block(Block::facts(facts)))
+        .section(Section::new("Slave").half().block(Block::facts(facts)).links(repairs))
         .section(chart.half())
         .section(corrections))
 }

@@ -32,6 +32,15 @@ pub(crate) fn request(visit: &Visit) -> Url {
     period::add_to(Url::api("renewals").with("within", visit.param("within").trim()), visit, PeriodPreset::Observed)
 }
 
+/// Lists the period's missing data, with the remedies that its statement has.
+async fn missing_data(visit: &Visit, renewals: &Renewals) -> Result<Option<Section>> {
+    if renewals.missing_data.is_empty() {
+        return Ok(None);
+    }
+    let statement = visit.api.get(Url::api("statement").with("from", renewals.from).with("to", renewals.to)).await?;
+    Ok(super::missing_data::section(&super::missing_data::Buttons::new(visit, &statement), &renewals.missing_data))
+}
+
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let inputs = |days: &str| vec![Input::new("within", "Expiring within days", Control::Line("number")).value(days)];
     let mut page = Page::new("renewals", "Renewals");
@@ -64,7 +73,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(first.blocks(notes(&renewals)))
         .section(second)
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)))
-        .section(super::missing_data::section(visit, &renewals.missing_data, (renewals.from, renewals.to)));
+        .section(missing_data(visit, &renewals).await?);
 
     // The charts cover the part of the period for which daily figures are retained.
     let today = visit.clock.days_ago(0);

@@ -9,6 +9,7 @@ use quartermaster_types::api::{
 };
 use quartermaster_types::quantity::human;
 
+use super::missing_data::Buttons;
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
 use super::{missing_data, period, pools};
 use crate::api::{Problem, Result};
@@ -69,7 +70,10 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     page.is_live = false;
     let statement = match load(visit).await {
         Ok((_, statement)) => statement,
-        Err(problem) => return Ok(page.problem(problem).section(period_form::correction(visit, inputs))),
+        Err(mut problem) => {
+            problem.message = problem.message.replace("query parameter shared", "Shared pools");
+            return Ok(page.problem(problem).section(period_form::correction(visit, inputs)));
+        }
     };
 
     let Statement { from, to, .. } = statement;
@@ -81,18 +85,26 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let not_final = Notice::new(Tone::Info, "This statement is not final.");
     let reasons = &statement.not_final_because;
     let reasons = (!reasons.is_empty()).then(|| reasons.iter().fold(not_final, Notice::more));
+    let may_differ = (statement.owned_only && statement.cost_cents.is_some()).then(|| {
+        Notice::new(
+            Tone::Info,
+            "Your bill may differ, because its sender can share the cost of some pools among the others.",
+        )
+    });
+    let notices = reasons.into_iter().chain(notes).chain(may_differ).map(Block::Notice);
+    let buttons = Buttons::new(visit, &statement);
     page = page
         .lead(&format!("Who used how much from {from} to {to}: {}", statement.finality()))
         .links([period_form::csv_link(visit, "export/statement.csv")])
-        .section(Section::new("").block(totals(&statement)).blocks(reasons.into_iter().chain(notes).map(Block::Notice)))
+        .section(Section::new("").block(totals(&statement)).blocks(notices))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
-        .section(missing_data::section(visit, &statement.missing_data, (from, to)))
-        .section(missing_data::overlaps(visit, &statement.possible_overlaps))
-        .section(missing_data::estimates(visit, &statement.open_estimates))
-        .section(adjustments(visit, "Not included", &statement.excluded_adjustments))
+        .section(missing_data::section(&buttons, &statement.missing_data))
+        .section(missing_data::overlaps(&buttons))
+        .section(missing_data::estimates(&buttons))
+        .section(adjustments(visit, "Not included", &statement.excluded_adjustments, |one| buttons.of_adjustment(one)))
         .section(missing_data::tasks(&statement.tasks))
         .section(missing_data::accepted(visit, &statement.accepted_losses))
-        .section(adjustments(visit, "Adjustments", &statement.adjustments));
+        .section(adjustments(visit, "Adjustments", &statement.adjustments, |one| buttons.of_adjustment(one)));
 
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
@@ -216,7 +228,12 @@ fn indexes(statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.indexes.len(), MAX_ROWS, "indexes"))
 }
 
-pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
+pub(super) fn adjustments(
+    visit: &Visit,
+    title: &str,
+    entries: &[UsageAdjustment],
+    buttons: impl Fn(&UsageAdjustment) -> Cell,
+) -> Option<Section> {
     if entries.is_empty() {
         return None;
     }
@@ -237,7 +254,7 @@ pub(super) fn adjustments(visit: &Visit, title: &str, entries: &[UsageAdjustment
             slave.unwrap_or_else(|| Cell::text("")),
             Cell::figure(adjustment.change()),
             Cell::text(&adjustment.reason),
-            missing_data::adjustment_buttons(visit, adjustment),
+            buttons(adjustment),
         ]
     });
     let count = entries.len();

@@ -271,7 +271,7 @@ pub(super) async fn of_slave(visit: &Visit, id: &str) -> (Section, Option<Sectio
 fn corrections(visit: &Visit, history: UsageHistory) -> Option<Section> {
     let mut all = [history.adjustments, history.corrections].concat();
     all.sort_by_key(|one| one.day);
-    statement::adjustments(visit, "Corrections", &all)
+    statement::adjustments(visit, "Corrections", &all, |one| super::missing_data::adjustment_buttons(visit, one))
 }
 
 /// Charts a stack's usage against its quota.

@@ -30,7 +30,7 @@ pub struct OpenEstimate {
 }
 
 string_enum! {
-    /// The kind of entry that was accepted.
+    /// The kind of an entry of a statement.
     pub enum LossKind {
         /// The slave had stopped reporting.
         Silent = "silent",
@@ -46,6 +46,58 @@ string_enum! {
         Refused = "refused",
         /// An estimate was higher than its reports.
         Estimate = "estimate",
+    }
+}
+
+/// Some days of a slave whose usage is in doubt, and what can be done about that.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct OpenEntry {
+    /// The slave's id.
+    pub slave: String,
+    /// The pool whose bill may be wrong; null if the slave had none.
+    pub pool: Option<String>,
+    /// The first day.
+    pub from: Date,
+    /// The last day.
+    pub to: Date,
+    /// The kind of entry.
+    pub kind: LossKind,
+    /// The reason for the doubt. The wording is for people, and may change.
+    pub cause: String,
+    /// The remedies, beginning with the repairs.
+    pub remedies: Vec<EntryRemedy>,
+}
+
+/// One way to settle an entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct EntryRemedy {
+    /// What to do.
+    pub action: RemedyAction,
+    /// The amount for that, if it is known. A figure or an addition is for the entry's first day.
+    pub bytes: Option<u64>,
+}
+
+string_enum! {
+    /// What a remedy does.
+    pub enum RemedyAction {
+        /// Forgets a slave that has been retired.
+        Forget = "forget",
+        /// Reports the missed days as late usage.
+        ReportLate = "report_late",
+        /// Sets the slave's figure for a whole day in the entry's pool.
+        SetDay = "set_day",
+        /// Adds to the pool's day, on top of any earlier adjustment.
+        AddToPool = "add_to_pool",
+        /// Subtracts from the pool's day, on top of any earlier adjustment.
+        SubtractFromPool = "subtract_from_pool",
+        /// Removes what is left of the estimates.
+        DropEstimate = "drop_estimate",
+        /// Accepts the entry, and changes no amount.
+        Accept = "accept",
     }
 }
 

@@ -60,10 +60,28 @@ impl NewCorrection {
 pub struct CorrectedUsage {
     /// The usage that the request has selected, by day and slave.
     pub days: Vec<CorrectedDay>,
+    /// The days of pools whose bill changes; empty for a caller who may not view the pools.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pools: Vec<BilledDay>,
     /// The adjustments of the same pools and days, which still apply, and may correct the same mistake.
     pub adjustments: Vec<UsageAdjustment>,
     /// Sentences about other effects, and about what can still change.
     pub notes: Vec<String>,
+}
+
+/// The bytes that are billed to a pool for one day, before and after a correction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct BilledDay {
+    /// The license day.
+    pub day: Date,
+    /// The pool; null for the usage of slaves that were in no pool.
+    pub pool: Option<String>,
+    /// The bytes before.
+    pub before_bytes: u64,
+    /// The bytes afterwards.
+    pub bytes: u64,
 }
 
 /// The usage of a slave in one pool on one day, after a correction.

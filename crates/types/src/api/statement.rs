@@ -116,6 +116,10 @@ pub struct Statement {
     /// The estimates that outlast the reports of their slaves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub open_estimates: Vec<OpenEstimate>,
+    /// The entries of the lists above that can still be settled, each with its remedies. There are at most 10,000, and
+    /// those that hold `final` come first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub entries: Vec<super::OpenEntry>,
     /// The entries that were accepted for a single slave.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub accepted_losses: Vec<AcceptedLoss>,

@@ -304,7 +304,8 @@ pub struct NewAdjustment {
     /// The last day of a range that begins with `day`. This requires `settle` or `reopen` to be true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Date>,
-    /// If true, the request is refused instead of replacing an adjustment of another amount.
+    /// If true, the request is refused instead of replacing an adjustment of another amount. While the pool's day has
+    /// refused usage, an equal amount is refused too, because it would settle that usage without billing it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_earlier: bool,
     /// Limits `settle` to the entries of this slave, which then stay listed as accepted. It takes the place of `pool`.

@@ -49,7 +49,7 @@ async fn every_reason_is_named() {
     let reasons = json!([
         "The volume of 2026-11-01 to 2026-11-21 is unknown or incomplete.",
         "The volume of 2026-12-03 to 2026-12-06 can still grow.",
-        "Adjustments without an index are not included. Undo them, and repeat them with --index.",
+        "Corrections without an index are not included. Repeat them with --index, and do not undo them.",
     ]);
     assert_eq!(estate.get("statement?from=2026-11-01&by=index").await["not_final_because"], reasons);
 }
@@ -63,7 +63,8 @@ async fn refused_usage_is_compared_and_set_before_it_is_accepted() {
     }
     let expected = [
         "usage history --by slave --from 2026-11-23 --to 2026-11-25",
-        "usage adjust --day 2026-11-24 --slave web-1 --set SIZE --reason TEXT",
+        // The day has 10 bytes, and two of its reports were refused.
+        "usage adjust --day 2026-11-24 --slave web-1 --pool web --set 111B --reason TEXT",
         "usage adjust --from 2026-11-24 --to 2026-11-25 --slave web-1 --add 0B --reason TEXT",
     ];
     assert_eq!(commands(&statement(&estate).await), expected);

@@ -152,3 +152,62 @@ async fn removing_a_license_asks_again_if_another_amount_would_remain() {
     again.is(200, NEW_PREVIEW);
     again.is(200, ">100 GB<");
 }
+
+#[tokio::test]
+async fn no_input_of_any_form_can_be_changed_after_its_preview() {
+    let mut cases = cases();
+    cases.push(("reserve-seats?name=review", vec![("for", "user:ann".into()), ("seats", "1".into())], None));
+    let reason = || ("_reason", "ticket 7".to_owned());
+    let day = "name=web-1&from=2026-11-22&to=2026-11-22";
+    let forms = ["correct-day", "move-usage", "undo-correction", "accept-loss", "adjust-pool"]
+        .map(|form| format!("{form}?{day}"));
+    let typed = [("set_bytes", "5GB"), ("move_to", "db"), ("pool", "web"), ("to", "2026-11-22"), ("bytes", "1GB")];
+    let of_entries =
+        forms.iter().zip(typed).map(|(form, (name, text))| (form.as_str(), vec![(name, text.to_owned()), reason()]));
+
+    let mut changed = 0;
+    for (form, typed) in cases.into_iter().map(|(form, typed, _)| (form, typed)).chain(of_entries) {
+        let desk = desk().await;
+        desk.api("POST", "users", json!({"name": "bob", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+        let form =
+            form.replace("ACME", &desk.license_id("Acme").await).replace("OTHER", &desk.license_id("Other").await);
+        let mut preview = desk.get(&format!("/ui/do/{form}")).await;
+        if !typed.is_empty() {
+            let typed: Vec<(&str, &str)> = typed.iter().map(|(name, text)| (*name, text.as_str())).collect();
+            preview = desk.send(&preview, &typed).await;
+        }
+        // The other forms have no preview, or one only for as long as their input has consequences.
+        let always_previews = !form.starts_with("edit-user") && !form.starts_with("reserve");
+        if preview.status != 200 || preview.form().get("_previewed").is_none_or(String::is_empty) {
+            continue;
+        }
+
+        let records = desk.cluster.in_memory.view().state.heads.seq;
+        let names =
+            between(&preview.text, " name=\"", "\"").filter(|name| !name.starts_with('_') && !name.contains('.'));
+        for name in
+            names.filter(|name| preview.form().contains_key(*name) || *name == "subtract" || *name == "even_borrowed")
+        {
+            let other = match (name, preview.form().get(name).map_or("", String::as_str)) {
+                ("user", _) => "bob".to_owned(),
+                ("for", _) => "user:bob".to_owned(),
+                ("pool" | "move_to", "web") => "db".to_owned(),
+                ("pool" | "move_to", _) => "web".to_owned(),
+                ("text", _) => signed(json!({"quota": "7GB"})),
+                ("subtract" | "even_borrowed", _) => "true".to_owned(),
+                (_, value) => format!("1{value}"),
+            };
+            let mut typed = vec![(name, other.as_str())];
+            let label = between(&preview.text, "Type “", "” to confirm").next().map(unescape);
+            typed.extend(label.as_deref().map(|label| ("_confirmed", label)));
+
+            let answer = desk.send(&preview, &typed).await;
+            if always_previews || name == "for" {
+                assert_ne!(answer.status, 303, "{form} has saved another {name}");
+                assert_eq!(desk.cluster.in_memory.view().state.heads.seq, records, "{form} has saved another {name}");
+                changed += 1;
+            }
+        }
+    }
+    assert!(changed > 30, "{changed}");
+}

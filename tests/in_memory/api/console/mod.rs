@@ -3,6 +3,7 @@
 
 mod closing;
 mod confirmations;
+mod corrections;
 mod details;
 mod forms;
 mod journal;

@@ -5,11 +5,12 @@
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::accounting::adjustment::{Adjustment, Target};
-use quartermaster_core::domain::accounting::correction::Effect;
+use quartermaster_core::domain::accounting::correction::{self as corrections, Amendment, Effect, SlaveDay};
 use quartermaster_core::domain::accounting::late_usage::{CountedUsage, RefusedUsage};
 use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::slave::label;
 use quartermaster_presentation::health::option;
 
@@ -35,6 +36,20 @@ fn change(target: &Target, pool: Option<String>, bytes: i64, reason: &str) -> Us
 pub(in crate::native) fn usage_adjustment(adjustment: &Adjustment) -> UsageAdjustment {
     let Adjustment { target, pool_name, bytes, reason } = adjustment;
     change(target, target.pool.is_some().then(|| pool_name.to_string()), *bytes, reason)
+}
+
+/// Returns the effects of the corrections of some days. A figure that changes nothing has one too, such as 0 bytes for a
+/// missed night, because it settles its day and can be undone.
+pub(in crate::native) fn listed_corrections(state: &State, from: Day, to: Day) -> impl Iterator<Item = Effect<'_>> {
+    corrections::between(state, from, to).flat_map(|one| {
+        let SlaveDay { day, ref slave, pool } = one.usage;
+        let is_replaced = |set: &Amendment| set.is_estimate() && one.reported > 0;
+        let unchanged = one.set.as_ref().filter(|set| set.bytes == 0 && !is_replaced(set)).map(|set| {
+            let target = Target { day, pool, index: set.index.clone() };
+            Effect { target, slave, bytes: 0, counted: 0, is_move: false, author: &set.author }
+        });
+        unchanged.into_iter().chain(one.effects())
+    })
 }
 
 pub(in crate::native) fn correction(state: &State, effect: &Effect<'_>) -> UsageAdjustment {

@@ -11,6 +11,7 @@ pub mod demand;
 pub mod entries;
 pub mod missed_days;
 pub mod missing_data;
+pub mod remedies;
 pub mod statement;
 mod unreported;
 pub mod verdict;

@@ -7,7 +7,7 @@
 use quartermaster_core::domain::accounting::acceptance::{self, AcceptLosses, ReopenLosses};
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::accounting::settlement::{Days, SettleUsage};
-use quartermaster_core::domain::accounting::{correction, figure, notice, silence};
+use quartermaster_core::domain::accounting::{correction, figure, late_usage, notice, silence};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::spelling::known_as;
@@ -51,7 +51,8 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     let day = days.from;
     let of_day = adjustment::between(state, day, day).map(usage_adjustment);
     let of_pool: Vec<UsageAdjustment> = of_day.filter(|other| other.pool == request.pool).collect();
-    check_others(&of_pool, &request)?;
+    let has_refusals = late_usage::refused(state, day, day).any(|refused| name_of(state, refused.pool) == request.pool);
+    check_others(&of_pool, &request, has_refusals)?;
     if let Some(index) = &request.index {
         let replaced = of_pool.iter().filter(|old| old.index == request.index).map(|old| old.bytes);
         check_index(call, day, index, replaced.fold(0, i64::saturating_add), request.bytes.min(0).unsigned_abs())?;
@@ -126,12 +127,13 @@ pub(super) fn required_reason(call: &Call) -> Result<Name> {
 }
 
 /// Rejects a request that would replace one of its pool's adjustments unasked, or is probably meant to replace or remove
-/// one but names another index.
-fn check_others(of_pool: &[UsageAdjustment], request: &NewAdjustment) -> Result<()> {
+/// one but names another index. A repetition is harmless, unless it would settle usage that was refused since.
+fn check_others(of_pool: &[UsageAdjustment], request: &NewAdjustment, has_refusals: bool) -> Result<()> {
     let Some(other) = of_pool.first() else { return Ok(()) };
     let day = request.day;
 
-    let replaced = of_pool.iter().find(|old| old.index == request.index && old.bytes != request.bytes);
+    let replaced =
+        of_pool.iter().find(|old| old.index == request.index && (old.bytes != request.bytes || has_refusals));
     if let Some(old) = replaced.filter(|_| request.keep_earlier) {
         let index = old.index.as_ref().map_or_default(|index| format!(" {}", option("--index", index)));
         return Err(bad_body(format!(

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
-use quartermaster_core::projection::accounting::missed_days;
 use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
+use quartermaster_core::projection::accounting::remedies::can_forget;
 use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice, Fact, Finding, kinds, with_name};
 
@@ -15,7 +14,7 @@ use crate::native::schema::{MissingData, MissingReason, NoticeSubject, Topic};
 use crate::native::views::accounting::{name_of, own_label, settle_command};
 
 /// Maximum number of entries in a response.
-const MAX_LISTED: usize = 10_000;
+pub(super) const MAX_LISTED: usize = 10_000;
 /// Maximum number of slaves in a cell of a CSV file.
 const MAX_SLAVES_PER_CELL: usize = 100;
 
@@ -99,11 +98,6 @@ fn settle_with(state: &State, shortfall: &Shortfall<'_>) -> Option<String> {
         }
         _ => settle_command(slave, shortfall.days),
     })
-}
-
-/// Returns false for a slave that must first have its missed days settled.
-pub(super) fn can_forget(state: &State, slave: &Slave) -> bool {
-    missed_days::of_slave(state, slave).is_empty()
 }
 
 /// Returns the CSV cell that lists these entries, as in `web-1 (gap), web-2 (silent)`.

@@ -13,9 +13,9 @@ use std::cmp::Reverse;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::adjustment::{self, Target};
+use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::accounting::late_usage::RefusedUsage;
 use quartermaster_core::domain::accounting::settlement::Days;
-use quartermaster_core::domain::accounting::{correction, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::spelling::known_as;
@@ -110,7 +110,7 @@ fn changes_of(
     let is_visible = |target: &Target| {
         breakdown.includes(target.pool) && (pool.is_none() || views::name_of(state, target.pool).as_deref() == pool)
     };
-    let effects = correction::effects(state, from, to);
+    let effects = views::listed_corrections(state, from, to);
     let effects = effects.filter(|one| slave.is_none_or(|slave| one.slave == slave) && is_visible(&one.target));
 
     let mut adjustments = Vec::new();

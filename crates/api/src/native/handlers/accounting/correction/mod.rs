@@ -7,6 +7,9 @@ mod figure;
 mod result;
 mod selection;
 
+use std::sync::Arc;
+
+use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::correction::{self, CorrectUsage, DropEstimates};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
@@ -48,8 +51,14 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
     } else {
         Command::CorrectUsage(Box::new(command))
     };
+    let before = Arc::clone(&call.view().state);
     let reply = call.submit(command, &body).await?;
-    Ok(Response::ok(&result::describe(&reply.view.state, &request, &usage, notes)))
+
+    let mut corrected = result::describe(&reply.view.state, &request, &usage, notes);
+    if call.caller().may(Right::View) {
+        corrected.pools = result::billed_days(&before, &reply.view.state, &usage);
+    }
+    Ok(Response::ok(&corrected))
 }
 
 fn check_fields(request: &NewCorrection) -> Result<()> {

@@ -13,7 +13,9 @@ use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::usage::day;
 use quartermaster_types::quantity::used_of;
 
-use crate::native::schema::{CorrectedDay, CorrectedUsage, CorrectedWarning, Date, NewCorrection, days_text};
+use crate::native::schema::{
+    BilledDay, CorrectedDay, CorrectedUsage, CorrectedWarning, Date, NewCorrection, days_text,
+};
 use crate::native::views::accounting::{name_of, usage_adjustment};
 
 /// A gate's thresholds are in hundredths of a percent.
@@ -53,7 +55,28 @@ pub(super) fn describe(
     notes.extend(of_today.filter_map(|(_, pool)| closing_gate(state, (*pool)?)));
 
     let of_pools = pools.iter().flat_map(|(day, pool)| adjustment::of_pool(state, *day, *pool));
-    CorrectedUsage { days, adjustments: of_pools.map(usage_adjustment).collect(), notes }
+    CorrectedUsage { days, pools: Vec::new(), adjustments: of_pools.map(usage_adjustment).collect(), notes }
+}
+
+/// Returns the days of pools whose bill differs between two states. `usage` is in the order of its days.
+pub(super) fn billed_days(before: &State, after: &State, usage: &[(SlaveDay, u64)]) -> Vec<BilledDay> {
+    let mut rows = Vec::new();
+    for of_day in usage.chunk_by(|(one, _), (next, _)| one.day == next.day) {
+        let day = of_day[0].0.day;
+        let receiver = |state, one| correction::get(state, one)?.moved.as_ref().map(|moved| Some(moved.to));
+        let pools = of_day.iter().flat_map(|(one, _)| [Some(one.pool), receiver(before, one), receiver(after, one)]);
+
+        // Both figures rest on the same reports, of which more may have arrived in between.
+        let reported = figure::reported(after, day).unwrap_or_default();
+        for pool in pools.flatten().collect::<BTreeSet<_>>() {
+            let [before_bytes, bytes] =
+                [before, after].map(|state| figure::billed_to_pool(state, day, pool, reported.bytes_of(pool)));
+            if before_bytes != bytes {
+                rows.push(BilledDay { day: day.into(), pool: name_of(after, pool), before_bytes, bytes });
+            }
+        }
+    }
+    rows
 }
 
 /// Says how reports that may still arrive will count.

@@ -44,7 +44,16 @@ pub(super) fn of_entries(statement: &Statement, state: &State, own: &[Entry<'_>]
     if others.iter().any(|entry| entry.holds_final) {
         reasons.push("Another pool has an open entry.".to_owned());
     }
-    if statement.excluded_adjustments.iter().any(|one| !one.late) {
+
+    // An undo would give up the refused usage that a slave's figure has added.
+    let lacks_index =
+        |of_slave| statement.excluded_adjustments.iter().any(|one| !one.late && one.slave.is_some() == of_slave);
+    if lacks_index(true) {
+        reasons.push(
+            "Corrections without an index are not included. Repeat them with --index, and do not undo them.".to_owned(),
+        );
+    }
+    if lacks_index(false) {
         reasons
             .push("Adjustments without an index are not included. Undo them, and repeat them with --index.".to_owned());
     }

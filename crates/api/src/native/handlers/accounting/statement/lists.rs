@@ -1,5 +1,7 @@
 //! The lists of a statement's open entries, and of those that were accepted.
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::accounting::acceptance::{self, Cause, Loss};
 use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::accounting::notice::{self, NoticeKind};
@@ -8,11 +10,14 @@ use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::accounting::entries::{Entry, EntryKind};
 use quartermaster_core::projection::accounting::missing_data::{Shortfall, slaves_text};
+use quartermaster_core::projection::accounting::remedies::Remedies;
 use quartermaster_presentation::health::option;
 use quartermaster_types::quantity::human;
 
 use super::super::missing_data;
-use crate::native::schema::{AcceptedLoss, LossKind, MissingReason, OpenEstimate, PossibleOverlap, Statement};
+use crate::native::schema::{
+    AcceptedLoss, LossKind, MissingReason, OpenEntry, OpenEstimate, PossibleOverlap, Statement,
+};
 use crate::native::views::accounting::{adjust_command, name_of, own_label, settle_command};
 
 /// Lists the missing data, the overlaps and the open estimates.
@@ -48,6 +53,41 @@ pub(super) fn add_entries(statement: &mut Statement, state: &State, entries: &[E
     shortfalls.sort_by_cached_key(|shortfall| !shortfall.holds_final(state));
     statement.missing_data = missing_data::list(state, &shortfalls, &mut statement.notes);
     note_overlaps(statement);
+}
+
+/// Returns the entries that can be settled, with their remedies. The refusals of a slave's day are one entry.
+pub(super) fn with_remedies(state: &State, entries: &[Entry<'_>], remedies: &mut Remedies<'_>) -> Vec<OpenEntry> {
+    let mut refusals = BTreeSet::new();
+    let mut open: Vec<&Entry<'_>> = entries.iter().collect();
+    open.retain(|entry| match entry.kind {
+        EntryKind::Missing(shortfall) => shortfall.reason != MissingReason::Forgotten,
+        EntryKind::Refusal(_) => refusals.insert((entry.slave, entry.pool, entry.days)),
+        EntryKind::Overlap { .. } | EntryKind::Estimate { .. } => true,
+    });
+    open.sort_by_key(|entry| !entry.holds_final);
+
+    let describe = |entry: &Entry<'_>| {
+        let (kind, cause) = match entry.kind {
+            EntryKind::Missing(shortfall) => {
+                let kind = match shortfall.reason {
+                    MissingReason::Silent => LossKind::Silent,
+                    MissingReason::Missed => LossKind::Missed,
+                    MissingReason::Gap => LossKind::Gap,
+                    _ => LossKind::Unreadable,
+                };
+                (kind, missing_data::entry(state, &shortfall).cause())
+            }
+            EntryKind::Overlap { bytes } => (LossKind::Overlap, format!("up to {} may be counted twice", human(bytes))),
+            EntryKind::Estimate { bytes } => (LossKind::Estimate, format!("estimates add {}", human(bytes))),
+            EntryKind::Refusal(_) => match remedies.refused_bytes(entry) {
+                0 => (LossKind::Refused, "more late usage was refused than can be listed".to_owned()),
+                bytes => (LossKind::Refused, format!("{} of late usage was refused", human(bytes))),
+            },
+        };
+        let (slave, pool, Days { from, to }) = (entry.slave.to_owned(), name_of(state, entry.pool), entry.days);
+        OpenEntry { slave, pool, from: from.into(), to: to.into(), kind, cause, remedies: remedies.of(entry) }
+    };
+    open.into_iter().take(missing_data::MAX_LISTED).map(describe).collect()
 }
 
 /// Returns the command that removes what is left of a slave's estimates.

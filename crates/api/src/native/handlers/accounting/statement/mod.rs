@@ -107,6 +107,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         missing_data: Vec::new(),
         possible_overlaps: Vec::new(),
         open_estimates: Vec::new(),
+        entries: Vec::new(),
         accepted_losses: Vec::new(),
         not_final_because: Vec::new(),
         tasks: Vec::new(),

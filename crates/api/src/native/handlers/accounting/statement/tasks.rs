@@ -1,26 +1,28 @@
 //! Tells an operator how to make a statement final.
 //!
-//! Each entry that holds `final` becomes a task, and all silent slaves share one. A task names the repair before the
-//! acceptance, because accepting an entry gives up usage that could still be billed.
+//! Each entry that holds `final` becomes a task, and all silent slaves share one. A task words each of the entry's
+//! remedies as a command.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::accounting::settlement::{Days, days_of, gaps};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::day::first_kept;
 use quartermaster_core::projection::accounting::entries::{Entry, EntryKind};
 use quartermaster_core::projection::accounting::missing_data::{Shortfall, slaves_text};
+use quartermaster_core::projection::accounting::remedies::Remedies;
 use quartermaster_core::projection::slave::label;
 use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{forget_command, option};
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::human;
 
-use super::super::missing_data::{self, can_forget};
+use super::super::missing_data;
 use super::lists::drop_command;
 use crate::native::handlers::Call;
-use crate::native::schema::{ClosingStep, ClosingTask, MissingReason, range_text};
+use crate::native::schema::{ClosingStep, ClosingTask, EntryRemedy, MissingReason, RemedyAction, range_text};
 use crate::native::views::accounting::{adjust_command, name_of, pool_option, settle_command};
 
 /// Maximum number of slaves in one command.
@@ -45,15 +47,19 @@ fn advice(text: &str) -> Step {
 }
 
 /// Returns the tasks for which the caller may run a command.
-pub(super) fn list(call: &Call, entries: &[Entry<'_>]) -> Vec<ClosingTask> {
+pub(super) fn list(call: &Call, entries: &[Entry<'_>], remedies: &mut Remedies<'_>) -> Vec<ClosingTask> {
     let state = &*call.view().state;
     if !call.caller().may(Right::ManageCluster) && !call.caller().may(Right::EditPools) {
         return Vec::new();
     }
 
     let holding = entries.iter().filter(|entry| entry.holds_final);
-    let (silent, others): (Vec<Entry<'_>>, Vec<_>) = holding.partition(|entry| can_be_forgotten(state, entry));
-    let tasks = runs(others).into_iter().take(ClosingTask::MAX_LISTED).map(|entry| of_entry(state, &entry));
+    let (silent, others): (Vec<Entry<'_>>, Vec<_>) =
+        holding.partition(|entry| remedies.of(entry).iter().any(|remedy| remedy.action == RemedyAction::Forget));
+    let tasks = runs(others)
+        .into_iter()
+        .take(ClosingTask::MAX_LISTED)
+        .map(|entry| of_entry(state, &entry, &remedies.of(&entry)));
 
     let permitted = |(problem, steps): (String, Vec<Step>)| {
         let steps = steps.into_iter().filter(|step| step.needs.iter().all(|right| call.caller().may(*right)));
@@ -61,11 +67,6 @@ pub(super) fn list(call: &Call, entries: &[Entry<'_>]) -> Vec<ClosingTask> {
         steps.iter().any(|step| step.command.is_some()).then_some(ClosingTask { problem, steps })
     };
     tasks.chain(of_silence(state, &silent)).filter_map(permitted).collect()
-}
-
-fn can_be_forgotten(state: &State, entry: &Entry<'_>) -> bool {
-    matches!(entry.kind, EntryKind::Missing(shortfall) if shortfall.reason == MissingReason::Silent)
-        && state.slaves.get(entry.slave).is_some_and(|slave| can_forget(state, slave))
 }
 
 /// Joins the refusals of a slave on consecutive days, because a backlog has one for each report.
@@ -86,13 +87,13 @@ fn runs(entries: Vec<Entry<'_>>) -> Vec<Entry<'_>> {
     joined
 }
 
-fn of_entry(state: &State, entry: &Entry<'_>) -> (String, Vec<Step>) {
+fn of_entry(state: &State, entry: &Entry<'_>, remedies: &[EntryRemedy]) -> (String, Vec<Step>) {
     let Entry { slave, days, kind, .. } = *entry;
     let (name, dates) = (label(state, slave), range_text(days.from.into(), days.to.into()));
-    let (problem, mut steps) = match kind {
+    let (problem, first_step) = match kind {
         EntryKind::Missing(shortfall) => {
             let cause = one_line(&missing_data::entry(state, &shortfall).cause());
-            (format!("Slave {name} lacks data for {dates}: {cause}."), repair_loss(state, entry, &shortfall))
+            (format!("Slave {name} lacks data for {dates}: {cause}."), repair_loss(state, &shortfall))
         }
         EntryKind::Overlap { bytes } => {
             let problem = format!(
@@ -100,39 +101,56 @@ fn of_entry(state: &State, entry: &Entry<'_>) -> (String, Vec<Step>) {
                  can also be too low.",
                 human(bytes)
             );
-            (problem, compare_and_set(state, entry, "Compare that day with its others."))
+            (problem, compare(state, days, "Compare that day with its others."))
         }
         EntryKind::Refusal(_) => {
             let problem = format!("Late usage of slave {name} for {dates} was refused.");
-            (problem, compare_and_set(state, entry, "See whether those bytes have been billed before."))
+            (problem, compare(state, days, "See whether those bytes have been billed before."))
         }
         EntryKind::Estimate { bytes } => {
-            let problem =
-                format!("Slave {name} has reported again, but estimates still add {} to {dates}.", human(bytes));
-            (problem, vec![step("If all of its usage has arrived, drop the rest.", drop_command(slave, days), SET)])
+            (format!("Slave {name} has reported again, but estimates still add {} to {dates}.", human(bytes)), None)
         }
     };
-
-    steps.push(step("Or accept it.", settle_command(slave, days), ADJUST));
-    (problem, steps)
+    (problem, first_step.into_iter().chain(remedies.iter().flat_map(|remedy| steps(state, entry, remedy))).collect())
 }
 
-fn repair_loss(state: &State, entry: &Entry<'_>, shortfall: &Shortfall<'_>) -> Vec<Step> {
-    match shortfall.reason {
-        MissingReason::Missed => {
-            let text = "Run its script for each of these days with --late.";
-            let command = late_report(state, entry);
-            vec![advice(text), step("Without the script, report each day by hand.", command, &[Right::ReportUsage])]
-        }
-        MissingReason::Silent => {
-            vec![advice("Look at its host. It can be forgotten once its missed days are settled.")]
-        }
-        MissingReason::Gap => vec![set(state, entry, "--add")],
+/// Says how missing data can still arrive.
+fn repair_loss(state: &State, shortfall: &Shortfall<'_>) -> Option<Step> {
+    Some(match shortfall.reason {
+        MissingReason::Gap => return None,
+        MissingReason::Missed => advice("Run its script for each of these days with --late."),
+        MissingReason::Silent => advice("Look at its host. It can be forgotten once its missed days are settled."),
         _ => {
             let (first, rest) = missing_data::repair(&missing_data::entry(state, shortfall)).split_at(1);
-            vec![advice(&format!("{}{rest}.", first.to_uppercase()))]
+            advice(&format!("{}{rest}.", first.to_uppercase()))
         }
-    }
+    })
+}
+
+fn steps(state: &State, entry: &Entry<'_>, remedy: &EntryRemedy) -> Vec<Step> {
+    let Entry { slave, days, .. } = *entry;
+    vec![match (remedy.action, remedy.bytes) {
+        (RemedyAction::ReportLate, _) => {
+            step("Without the script, report each day by hand.", late_report(state, entry), &[Right::ReportUsage])
+        }
+        (RemedyAction::SetDay, None) => {
+            let command = adjust_command(Days::only(days.from), &option("--slave", slave), "--set SIZE");
+            step("If you know the right figure for a whole day, set it.", command, SET)
+        }
+        (RemedyAction::SetDay, Some(bytes)) => {
+            let pool = name_of(state, entry.pool).map_or_default(|pool| format!(" {}", option("--pool", &pool)));
+            let whose = option("--slave", slave) + &pool;
+            let command = adjust_command(Days::only(days.from), &whose, &format!("--set {bytes}B"));
+            step("If they have not, set each day to the sum of its figure and what was refused.", command, SET)
+        }
+        (RemedyAction::AddToPool | RemedyAction::SubtractFromPool, _) => return adjust_pool(state, entry, remedy),
+        (RemedyAction::DropEstimate, _) => {
+            step("If all of its usage has arrived, drop the rest.", drop_command(slave, days), SET)
+        }
+        (RemedyAction::Accept, _) => step("Or accept it.", settle_command(slave, days), ADJUST),
+        // The silent slaves share one task.
+        _ => return Vec::new(),
+    }]
 }
 
 /// Returns the command that reports the first of a script's missed days.
@@ -154,24 +172,28 @@ fn late_report(state: &State, entry: &Entry<'_>) -> String {
     )
 }
 
-fn compare_and_set(state: &State, entry: &Entry<'_>, text: &str) -> Vec<Step> {
-    let Days { from, to } = entry.days;
+fn compare(state: &State, Days { from, to }: Days, text: &str) -> Option<Step> {
     let history = format!("quartermaster usage history --by slave --from {} --to {to}", from.back(1));
-    let compare = (from >= first_kept(state)).then(|| step(text, history, &[Right::View]));
-    let pool_change = if let EntryKind::Overlap { .. } = entry.kind { "--subtract" } else { "--add" };
-    compare.into_iter().chain([set(state, entry, pool_change)]).collect()
+    (from >= first_kept(state)).then(|| step(text, history, &[Right::View]))
 }
 
-/// Returns the step that corrects a day. Once the usage by slave is no longer kept, it adjusts the pool with `pool_change`.
-fn set(state: &State, entry: &Entry<'_>, pool_change: &str) -> Step {
-    let day = Days::only(entry.days.from);
-    if day.from < first_kept(state) {
-        let pool = pool_option(name_of(state, entry.pool).as_deref());
-        let command = adjust_command(day, &pool, &format!("{pool_change} SIZE"));
-        return step("If you know by how much a day is wrong, adjust its pool.", command, ADJUST);
-    }
-    let command = adjust_command(day, &option("--slave", entry.slave), "--set SIZE");
-    step("If you know the right figure for a whole day, set it.", command, SET)
+/// Returns the steps that change a pool's day. An adjustment never accumulates, so an earlier one is replaced by the sum.
+fn adjust_pool(state: &State, entry: &Entry<'_>, remedy: &EntryRemedy) -> Vec<Step> {
+    let (day, pool) = (entry.days.from, pool_option(name_of(state, entry.pool).as_deref()));
+    let command = |change: &str| adjust_command(Days::only(day), &pool, change);
+    let Some(bytes) = remedy.bytes else {
+        let change = if remedy.action == RemedyAction::AddToPool { "--add SIZE" } else { "--subtract SIZE" };
+        return vec![step("If you know by how much a day is wrong, adjust its pool.", command(change), ADJUST)];
+    };
+
+    let earlier = adjustment::of_pool(state, day, entry.pool).find(|earlier| earlier.target.index.is_none());
+    let sum = earlier.map_or(0, |earlier| earlier.bytes).saturating_add_unsigned(bytes);
+    let change = format!("{} {}B", if sum < 0 { "--subtract" } else { "--add" }, sum.unsigned_abs());
+    let undo =
+        earlier.map(|_| step("To bill them, first remove the pool's earlier adjustment.", command("--undo"), ADJUST));
+    undo.into_iter()
+        .chain([step("Adjust each day of the pool by all that it lacks.", command(&change), ADJUST)])
+        .collect()
 }
 
 /// Returns one task for all of these silent slaves.

@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 
 use quartermaster_core::domain::accounting::settlement::Days;
-use quartermaster_core::domain::accounting::{adjustment, correction, late_usage};
+use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::accounting::entries;
+use quartermaster_core::projection::accounting::remedies::Remedies;
 use quartermaster_core::projection::accounting::statement::{self, PoolSum};
 use quartermaster_core::projection::usage::Dimension;
 use quartermaster_core::projection::usage::breakdown::{Breakdown, By};
@@ -65,13 +66,15 @@ pub(super) fn add(
     let entries: Vec<_> = entries::in_period(state, period).filter(|entry| filter.is_in_stack(entry.pool)).collect();
     let (own, others): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| filter.may_see(entry.pool));
     lists::add_entries(statement, state, &own);
+    let mut remedies = Remedies::new(state, &call.view().usage);
+    statement.entries = lists::with_remedies(state, &own, &mut remedies);
     statement.accepted_losses = lists::accepted(state, period, |pool| filter.includes(pool));
 
     if by == By::Pool {
         statement.pools = pools(state, query, owned.as_ref())?;
     } else {
         statement.indexes = indexes(breakdown, period, query.cost);
-        statement.adjustments.retain(|one| !one.moved);
+        statement.adjustments.retain(|one| !one.moved && one.bytes != 0);
         if statement.adjustments.iter().any(|one| one.index.is_none()) {
             statement.excluded_adjustments.extend(statement.adjustments.extract_if(.., |one| one.index.is_none()));
             statement.excluded_adjustments.sort_by_key(|one| one.day);
@@ -89,7 +92,7 @@ pub(super) fn add(
         coverage.is_final &= statement.excluded_adjustments.is_empty();
         statement.volume_coverage = Some(coverage);
         statement.not_final_because = finality::of_entries(statement, state, &own, &others);
-        statement.tasks = tasks::list(call, &own);
+        statement.tasks = tasks::list(call, &own, &mut remedies);
     }
 
     let notes = &mut statement.notes;
@@ -190,7 +193,7 @@ fn list_adjustments(statement: &mut Statement, period: Days, filter: &PoolFilter
         let manual = adjustment::between(state, day, day).filter(|one| filter.includes(one.target.pool));
         statement.adjustments.extend(manual.map(usage_adjustment));
 
-        let of_slaves = correction::effects(state, day, day).filter(|one| filter.includes(one.target.pool));
+        let of_slaves = views::listed_corrections(state, day, day).filter(|one| filter.includes(one.target.pool));
         statement.adjustments.extend(of_slaves.map(|effect| views::correction(state, &effect)));
 
         let refused = late_usage::refused(state, day, day).filter(|one| filter.includes(one.pool));
