@@ -476,3 +476,39 @@ async fn the_first_backup_of_a_new_schedule_may_take_an_hour() {
     end_backup(&estate, true);
     assert_eq!(warnings(&estate).await, "");
 }
+
+/// Returns the first day until day 40 on which `web-1` is called dead. It reports on the days that `runs` selects.
+async fn first_dead_day(runs: fn(u64) -> bool, successor_from: u64) -> Option<u64> {
+    let estate = Estate::new();
+    estate.pool("web", 100, "web-*").await;
+    for day in 0..=40 {
+        estate.at(day * DAY);
+        for (slave, reports) in
+            [("web-1", runs(day)), ("web-2", true), ("web-3", true), ("web-4", day >= successor_from)]
+        {
+            if reports {
+                estate.report(slave, 1).await;
+            }
+        }
+
+        let commands = items_of(&estate, "dead_slaves", &["command"]).await;
+        if !commands.is_empty() {
+            assert_eq!(commands, ["quartermaster slave forget web-1"]);
+            estate.ask(204, "DELETE slaves/web-1", json!({})).await;
+            assert_eq!(items_of(&estate, "dead_slaves", &["command"]).await, [""; 0]);
+            return Some(day);
+        }
+    }
+    None
+}
+
+#[tokio::test]
+async fn an_ordinary_host_is_dead_after_eight_days_unless_it_was_replaced_or_used_to_rest() {
+    assert_eq!(first_dead_day(|day| day <= 14, 0).await, Some(22));
+    assert_eq!(first_dead_day(|day| day <= 14 && day % 7 != 6, 0).await, Some(22), "a shop that closes on Sundays");
+
+    assert_eq!(first_dead_day(|day| day <= 14, 16).await, None, "it has a successor");
+    assert_eq!(first_dead_day(|day| day <= 3, 0).await, None, "a short-lived host holds no bill");
+    assert_eq!(first_dead_day(|day| day <= 14 && day % 7 < 5, 0).await, None, "a laptop during a vacation");
+    assert_eq!(first_dead_day(|day| day % 15 == 0, 0).await, None, "a script that runs twice a month");
+}

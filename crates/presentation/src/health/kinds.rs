@@ -132,6 +132,8 @@ kinds! {
             "The slaves that supplied most of a pool's volume have stopped reporting, although others still report")
             .rest("more pools whose main slaves have stopped reporting: #")
             .listed_by("list the silent slaves", "slave list --state silent");
+        DEAD_SLAVES = Kind::new("dead_slaves", WARNING,
+            "Slaves that used to report daily have been silent for eight days, and no other has joined their pools since");
         SLAVE_SILENT = Kind::new("slave_silent", NOTE, "A slave has recently stopped reporting")
             .alerts(&["SlavesSilent"]);
         MISSING_DATA = Kind::new("missing_data", WARNING_OR_NOTE, "Some of a slave's usage is missing, or may be")

@@ -2,6 +2,7 @@
 //!
 //! A *forecast* extends current trends into the future.
 
+pub mod dead_slaves;
 pub mod forecast;
 pub mod messages;
 pub mod overage;

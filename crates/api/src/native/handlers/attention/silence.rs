@@ -1,12 +1,15 @@
 //! Findings about slaves that have stopped reporting: all of the site, all or the main ones of a pool, or single ones.
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::pool::Pool;
+use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::slave::transient::DEAD_POOL_MS;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::accounting::missing_data;
-use quartermaster_core::projection::status::silence;
 use quartermaster_core::projection::status::silent_group::{self, SilentGroup};
+use quartermaster_core::projection::status::{dead_slaves, silence};
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_presentation::health::{Advice, Fact, Finding, forget_command, kinds, option};
 use quartermaster_types::duration::{self, DAY_MS};
@@ -43,6 +46,17 @@ pub(super) fn stopped_metering<'a>(
     let mut groups = silent_group::all(state, usage);
     groups.retain(|group| pools.iter().all(|(pool, _)| pool.uid != group.pool.uid));
 
+    // A slave that another warning covers is not named again, so that ignoring that warning suffices.
+    let warned = pools.iter().filter(|(_, since)| since.plus_ms(DEAD_POOL_MS) >= state.now).map(|(pool, _)| pool.uid);
+    let warned: BTreeSet<_> = warned.collect();
+    let main: BTreeSet<_> = groups.iter().flat_map(|group| &group.slaves).map(|slave| &slave.id).collect();
+    let dead = if site.is_some() { Vec::new() } else { dead_slaves::all(state, usage) };
+    let dead = dead
+        .into_iter()
+        .filter(|(slave, pool)| !main.contains(&slave.id) && !pool.is_some_and(|uid| warned.contains(&uid)));
+    let dead: Vec<&Slave> = dead.map(|(slave, _)| slave).collect();
+    let dead = (!dead.is_empty()).then(|| dead_hosts(dead));
+
     let pools = pools.into_iter().map(move |(Pool { name, .. }, since)| {
         let is_old = since.plus_ms(DEAD_POOL_MS) < state.now;
         Fact::new(kinds::ALL_SLAVES_SILENT, Topic::Pool).about(name).note_if(is_old).worded(move || {
@@ -50,20 +64,32 @@ pub(super) fn stopped_metering<'a>(
             (text, Advice::new(step, &format!("slave list {}", option("--pool", name))))
         })
     });
-    site.into_iter().chain(pools).chain(groups.into_iter().map(main_slaves))
+    site.into_iter().chain(pools).chain(groups.into_iter().map(main_slaves)).chain(dead)
+}
+
+fn dead_hosts(slaves: Vec<&Slave>) -> Finding<'_> {
+    Fact::new(kinds::DEAD_SLAVES, Topic::Slave).worded(move || {
+        let text = format!("no report for eight days or more from {}, which holds up the bill", names(&slaves));
+        (text, forget_retired(&slaves))
+    })
+}
+
+fn names(slaves: &[&Slave]) -> String {
+    let names = Vec::from_iter(slaves.iter().take(MAX_NAMED).map(|slave| slave.label.as_str())).join(", ");
+    if slaves.len() > MAX_NAMED { format!("{names} and {} more", slaves.len() - MAX_NAMED) } else { names }
+}
+
+fn forget_retired(slaves: &[&Slave]) -> Advice {
+    let command = forget_command(slaves.iter().take(MAX_FORGOTTEN).map(|slave| slave.id.as_str()));
+    Advice::new("check these hosts and their agents, and forget those that are retired", &command)
 }
 
 fn main_slaves(SilentGroup { pool, slaves, bytes, usual_bytes }: SilentGroup<'_>) -> Finding<'_> {
     Fact::new(kinds::MAIN_SLAVES_SILENT, Topic::Pool).about(&pool.name).worded(move || {
-        let mut names = Vec::from_iter(slaves.iter().take(MAX_NAMED).map(|slave| slave.label.as_str())).join(", ");
-        if slaves.len() > MAX_NAMED {
-            names += &format!(" and {} more", slaves.len() - MAX_NAMED);
-        }
+        let names = names(&slaves);
         let (now, usual) = (human(bytes), human(usual_bytes));
         let text = format!("pool {} has fallen from {usual} to {now} a day since {names} stopped reporting", pool.name);
-
-        let command = forget_command(slaves.iter().take(MAX_FORGOTTEN).map(|slave| slave.id.as_str()));
-        (text, Advice::new("check these hosts and their agents, and forget those that are retired", &command))
+        (text, forget_retired(&slaves))
     })
 }
 
