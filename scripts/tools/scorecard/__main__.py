@@ -18,8 +18,8 @@ from scorecard.score import Score, score
 from scorecard.sites import SITES
 
 FILE = ROOT / "tests" / "scorecard.txt"
-ROW = "{:<10} {:<8} {:>12}  {:>16}  {:>5}  {:>9}  {:>8}"
-HEADER = ROW.format("site", "run", "wrong", "commands", "noise", "unnoticed", "verdicts")
+ROW = "{:<10} {:<8} {:>12}  {:>12}  {:>16}  {:>5}  {:>9}  {:>13}  {:>8}"
+HEADER = ROW.format("site", "run", "wrong", "unbilled", "commands", "noise", "unnoticed", "first warning", "verdicts")
 RUNS = ("healthy", "faults")
 # A run spends part of its time waiting for its node's clock.
 PARALLEL_RUNS = 3
@@ -75,15 +75,18 @@ def score_all(binary: Path, selected: list[tuple[str, str]]) -> dict[tuple[str, 
 
 
 def row(site: str, run: str, score: Score) -> str:
-    wrong = sum(size for size, _ in score.wrong)
+    wrong, unbilled = (sum(size for size, _ in sizes) for sizes in (score.wrong, score.unbilled))
     commands = ", ".join("open" if month in score.open_months else str(count) for month, count in score.commands.items())
-    counts = (len(score.noise), len(score.unnoticed), len(score.verdicts))
-    return ROW.format(site, run, size_text(wrong) if wrong else 0, commands, *counts)
+    delay = max((days for days, _ in score.delays), default=None)
+    counts = (len(score.noise), len(score.unnoticed), "-" if delay is None else delay, len(score.verdicts))
+    return ROW.format(site, run, *(size_text(size) if size else 0 for size in (wrong, unbilled)), commands, *counts)
 
 
 def explanations(score: Score) -> list[str]:
     sections = {
         "wrong": [text for _, text in score.wrong],
+        "unbilled": [text for _, text in score.unbilled],
+        "warning": [text for _, text in score.delays],
         "open": [f"{month} never becomes final" for month in score.open_months],
         "noise": score.noise,
         "unnoticed": score.unnoticed,

@@ -21,6 +21,13 @@ def dead_host(site: Site, name: str, day: int) -> None:
     site.faults.append(Fault(f"{name} dies", {name}, days, slave.pool))
 
 
+def dead_agent(site: Site, name: str, day: int) -> None:
+    """The agent of an ordinary host dies for good, while the host keeps logging."""
+    site.slaves[name].offline.update(range(2 * day, 2 * DAYS.stop))
+    site.slaves[name].is_dead = True
+    site.faults.append(Fault(f"the agent of {name} dies", {name}, DAYS[day:]))
+
+
 def dead_pods(site: Site, pool: str, day: int) -> None:
     """No pod starts for longer than the cluster keeps a transient slave."""
     days = range(day, day + 18)

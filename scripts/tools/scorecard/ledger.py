@@ -48,6 +48,14 @@ class Ledger:
             wrong.append((abs(excess), f"pool {pool} is off by {signed(excess)} ({detail})"))
         return wrong
 
+    def unbilled_bytes(self, bill: Statement, month: range) -> list[tuple[int, str]]:
+        """Returns the bytes that each pool has used beyond its bill, whether or not the bill lists them."""
+        used: Counter[str] = Counter()
+        for slave in self.site.slaves.values():
+            for day in slave.usage.keys() & month:
+                used[slave.pool_on(day)] += slave.usage[day]
+        return [(size, f"pool {pool} lacks {size_text(size)}") for pool, size in sorted((used - Counter(bill.pools)).items())]
+
 
 def signed(size: int) -> str:
     return f"{'+' if size > 0 else '-'}{size_text(abs(size))}"

@@ -60,6 +60,8 @@ class Slave:
 
     offline: set[int] = field(default_factory=set)
     """The halves in which it cannot reach the cluster. An agent keeps its reports, and a script skips the night."""
+    is_dead: bool = False
+    """True if it never returns from being offline."""
     unmetered: range = range(0)
     """The halves whose usage is never reported."""
     recounted: int | None = None

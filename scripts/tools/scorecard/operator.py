@@ -9,7 +9,7 @@ from testkit.cluster import Member
 from scorecard import output
 from scorecard.hosts import script_report
 from scorecard.ledger import Ledger
-from scorecard.model import Fault, Kind, date_of
+from scorecard.model import Fault, Kind, Slave, date_of
 from scorecard.output import Action, Alert, Command, Entry, Statement
 
 REASON = "checked"
@@ -95,7 +95,7 @@ class Operator:
         """Forgets the slaves that are retired or switched off, but not those that will return with a backlog."""
         silences = [entry for entry in entries if entry.is_silence]
         holding = {entry.slave for entry in silences}
-        cut_off = {slave.name for slave in self.slaves.values() if 2 * self.today in slave.offline}
+        cut_off = {slave.name for slave in self.slaves.values() if self.is_cut_off(slave)}
 
         # The table comes first, because it may have one command for all of them.
         has_acted = False
@@ -109,7 +109,7 @@ class Operator:
     def settle(self, statement: Statement, entry: Entry) -> bool:
         """Repairs an entry if the statement says how, and otherwise accepts it. Returns true if a command succeeded."""
         slave = self.slaves.get(entry.slave)
-        if slave and entry.is_silence and 2 * self.today in slave.offline:
+        if slave and entry.is_silence and self.is_cut_off(slave):
             return False
 
         day = slave.recounted if slave else None
@@ -123,11 +123,14 @@ class Operator:
         action = Action.DROP if is_obsolete else Action.ACCEPT
         return any(self.type_settling(command) for command in entry.commands if command.action is action)
 
+    def is_cut_off(self, slave: Slave) -> bool:
+        return 2 * self.today in slave.offline and not slave.is_dead
+
     def has_forgotten(self, name: str) -> bool:
         """Returns true if a slave was forgotten, and has not run since."""
         if name not in self.forgotten:
             return False
-        usage = self.slaves[name].usage if name in self.slaves else {}
+        usage = self.slaves[name].usage if name in self.slaves and not self.slaves[name].is_dead else {}
         return not any(day in usage for day in range(self.forgotten[name] + 1, self.today + 1))
 
     def type_settling(self, command: Command) -> bool:

@@ -96,8 +96,9 @@ class Statement:
         self.names_late = "--late" in table
         self.names_set = "--set" in table or "usage adjust --slave" in table
 
-        # Every list about slaves counts, whatever its name, except that of the corrections which the bill includes.
-        lists = {key: rows for key, rows in fields.items() if isinstance(rows, list) and key != "adjustments"}
+        # Every list about slaves counts, whatever its name, except that of the corrections which the bill includes,
+        # and the one that repeats the others with their remedies.
+        lists = {key: rows for key, rows in fields.items() if isinstance(rows, list) and key not in ("adjustments", "entries")}
         rows = [(key, row) for key in lists for row in lists[key] if isinstance(row, dict) and row.get("slave")]
         self.entries = [self.entry(key, row) for key, row in rows]
 

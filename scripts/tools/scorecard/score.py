@@ -25,6 +25,8 @@ class Score:
     """The cells of one row. Each list has an explanation for everything that its cell counts."""
 
     wrong: list[tuple[int, str]] = field(default_factory=list)
+    unbilled: list[tuple[int, str]] = field(default_factory=list)
+    delays: list[tuple[int, str]] = field(default_factory=list)
     commands: dict[str, int] = field(default_factory=lambda: dict.fromkeys(MONTHS, 0))
     open_months: list[str] = field(default_factory=lambda: [*MONTHS])
     noise: list[str] = field(default_factory=list)
@@ -57,6 +59,8 @@ class Run:
         # The indexes of the faults that the check has named, and of those that a month's statement has.
         self.warned: set[int] = set()
         self.listed: set[int] = set()
+        # Those of the latter that the closing of a month has shown, as opposed to an operator who already knew of them.
+        self.billed: set[int] = set()
         # The first day on which a fault was no longer named, although it lasted.
         self.lapsed: dict[int, int] = {}
 
@@ -132,7 +136,14 @@ class Run:
             so_far = range(fault.days.start, day + 1)
             if day in fault.days and not self.operator.statement(so_far).lists(fault.names, so_far):
                 self.lapsed[index] = day
+        self.note_delays(named, "the check")
         self.warned |= named
+
+    def note_delays(self, named: set[int], source: str) -> None:
+        """Notes how long it has taken until faults were first named."""
+        for fault in (self.site.faults[index] for index in sorted(named - self.warned - self.billed)):
+            days = self.operator.today - fault.days.start
+            self.score.delays.append((days, f"{fault.title}, and {source} names that after {days} days"))
 
     def needs_action(self, fault: Fault, day: int) -> bool:
         is_unsettled = fault.needs_settling and any(fault.days.start in MONTHS[month] for month in self.score.open_months)
@@ -145,7 +156,9 @@ class Run:
 
     def close(self, month: str, day: int) -> None:
         """Has the operator close a month, and judges its bill and the verdicts if it is then final."""
-        self.note_listed(self.operator.statement(MONTHS[month]), self.site.faults)
+        listed = self.note_listed(self.operator.statement(MONTHS[month]), self.site.faults)
+        self.note_delays(listed, f"the statement of {month}")
+        self.billed |= listed
 
         before = self.operator.settling_commands
         bill = self.operator.close(MONTHS[month])
@@ -155,10 +168,13 @@ class Run:
 
         self.score.open_months.remove(month)
         self.score.wrong += [(size, f"{month}: {text}") for size, text in self.ledger.wrong_bytes(bill, MONTHS[month])]
+        self.score.unbilled += [(size, f"{month}: {text}") for size, text in self.ledger.unbilled_bytes(bill, MONTHS[month])]
         self.judge_verdicts(day)
 
-    def note_listed(self, statement: output.Statement, faults: list[Fault]) -> None:
-        self.listed |= {self.site.faults.index(fault) for fault in faults if statement.lists(fault.names, fault.days)}
+    def note_listed(self, statement: output.Statement, faults: list[Fault]) -> set[int]:
+        listed = {self.site.faults.index(fault) for fault in faults if statement.lists(fault.names, fault.days)}
+        self.listed |= listed
+        return listed
 
     def judge_verdicts(self, day: int) -> None:
         """Compares the verdicts on today's quota, and on what remains after each expiry, with the true peak."""

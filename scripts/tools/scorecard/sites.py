@@ -40,6 +40,7 @@ def steady(has_faults: bool) -> Site:
         faults.late_overage(site, "office-1", day_of(2, 23))
         faults.dead_host(site, "db-main", day_of(3, 9))
         faults.missed_nights(site, "backup-nightly", day_of(3, 9), is_then_retired=True)
+        faults.dead_agent(site, "web-7", day_of(3, 3))
     return site
 
 
@@ -67,6 +68,7 @@ def cloud(has_faults: bool) -> Site:
         faults.counted_twice(site, "web-6", day_of(2, 4))
         faults.dead_pods(site, "pods", day_of(2, 10))
         faults.dead_shipper(site, "shipper", day_of(3, 2))
+        faults.dead_agent(site, "shop-8", day_of(3, 3))
     return site
 
 
@@ -84,6 +86,7 @@ def shrinking(has_faults: bool) -> Site:
         faults.late_overage(site, "search-1", day_of(1, 12))
         faults.dead_host(site, "edge-main", day_of(2, 8))
         faults.cut_off(site, "search-2", day_of(3, 11))
+        faults.dead_agent(site, "search-3", day_of(3, 3))
     return site
 
 
