@@ -13,6 +13,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
+use crate::files::binary::{has_binary_start, has_early_nul};
 use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::open_files::open_if_same;
@@ -85,6 +86,17 @@ pub(super) struct Family {
     pub(super) live: Option<FoundFile>,
     /// The rotated files, from the oldest to the newest.
     pub(super) members: Vec<Member>,
+}
+
+impl Family {
+    /// Returns true if the live file is text with NUL bytes, which an earlier version of the agent has listed as binary.
+    pub(super) fn is_text_with_nuls(&self) -> bool {
+        let head = self.live.as_ref().and_then(|live| {
+            let file = open_if_same(live.id, &live.path).ok()??;
+            bytes_at(&file, 0, live.stamp.size.min(HEAD_BYTES)).ok()?
+        });
+        head.is_some_and(|head| has_early_nul(&head) && !has_binary_start(&head))
+    }
 }
 
 /// The logs that exist, or that the state knows. The indexes are built on first use.

@@ -24,7 +24,7 @@ use crate::scan::tailer::{is_new, skips};
 use crate::spool::disk::Disk;
 
 /// The file in the state directory.
-const NAME: &str = "uncounted";
+pub(crate) const NAME: &str = "uncounted";
 /// Maximum number of gaps, of unreadable paths, and of skipped files in the list.
 const MAX_ENTRIES: usize = 500;
 /// Maximum number of uncounted files. Each takes one of the notices that the cluster stores for an account.

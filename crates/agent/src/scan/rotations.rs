@@ -172,7 +172,8 @@ impl Tailer {
 
         let entries = logs.entries(&family.log);
         let mut rotation = self.examine(scan, family, logs, since_ms);
-        if rotation.previous.is_some_and(|previous| self.missing.is_binary(previous.id)) {
+        if rotation.previous.is_some_and(|previous| self.missing.is_binary(previous.id)) && !family.is_text_with_nuls()
+        {
             return Vec::new();
         }
         rotation.burst_ms = burst_ms;

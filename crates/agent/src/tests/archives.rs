@@ -235,3 +235,29 @@ fn the_scan_after_copytruncate_takes_linear_time() {
         assert!(many <= 12 * few, "{few} and {many} file operations");
     }
 }
+
+#[test]
+fn a_log_that_was_listed_as_binary_loses_nothing_if_it_is_rotated_before_the_upgrade() {
+    let with_nuls = |count| -> Vec<u8> {
+        lines(count).into_iter().flat_map(|byte| if byte == b'\n' { vec![0, byte] } else { vec![byte] }).collect()
+    };
+    let [first, second, third, fourth] = [100, 80, 10, 120].map(with_nuls);
+    let mut fixture = Fixture::new();
+    fixture.append("app.log", &first);
+    let counted = fixture.finish();
+
+    // Version 0.14 has the same state, except that it lists the file.
+    let ids: Vec<_> = fixture.state().files.keys().copied().collect();
+    fixture.kill();
+    let list = serde_json::json!({"binary": ids}).to_string();
+    fs::write(fixture.state_dir().join(crate::scan::missing::NAME), list).unwrap();
+
+    fixture.now_ms += HOUR_MS;
+    fixture.append("app.log", &second);
+    fixture.shell("mv app.log app.log.1 && gzip app.log.1");
+    fixture.append("app.log", &third);
+    fixture.restart();
+    assert_eq!(fixture.finish(), counted + (second.len() + third.len()) as u64);
+    fixture.append("app.log", &fourth);
+    assert_eq!(fixture.finish(), counted + (second.len() + third.len() + fourth.len()) as u64);
+}
