@@ -17,7 +17,12 @@ const DAY_OF_RANGE: Field = field("day", "First day", Kind::Date, "");
 const TO: Field = field("to", "Last day", Kind::Date, "");
 const POOL: Field = field("pool", "Pool", Kind::NameOrNull, "Leave empty for the usage of slaves without a pool.");
 const INDEX: Field = field("index", "Index", Kind::NameOrNull, "Only needed if you bill by index.");
-const ONE_POOL: Field = field("pool", "Pool", Kind::NameOrNull, "Only needed if the slave was in several.");
+const ONE_POOL: Field = field(
+    "pool",
+    "Pool",
+    Kind::NameOrNull,
+    "If the slave was in several, the one that has counted the reports. Only that part changes.",
+);
 const FIGURE: &[Field] = &[
     DAY,
     field("set_bytes", "Usage of the whole day", Kind::Bytes, "The right figure, such as 12GB."),
@@ -54,7 +59,7 @@ pub(super) const ACTIONS: &[Action] = &[
     },
     Action {
         fields: &[FROM, TO, ONE_POOL],
-        effect: "The slave's reports are billed again, in the pool that has counted them. Refused usage that a figure \
+        effect: "The slave's reports are billed again, in the pool that has counted them, so a move ends too. Refused usage that a figure \
             has added leaves the bill, and does not return as an entry.",
         body: |slave, fields| with_fields(fields, json!({"slaves": [slave], "undo": true})),
         ..on_entry(ActionId::UndoCorrection, "Undo correction", "Undo", "correctUsage")
@@ -68,7 +73,7 @@ pub(super) const ACTIONS: &[Action] = &[
     Action {
         subject: Subject::Move,
         fields: &[FROM, TO, field("pool", "Original pool", Kind::Name, "")],
-        effect: "The usage is billed to the pool that has counted it again. A corrected figure stays.",
+        effect: "The usage returns to the pool that has counted it. A corrected figure stays.",
         body: entries::move_back,
         ..on_entry(ActionId::UndoMove, "Undo move", "Undo", "correctUsage")
     },

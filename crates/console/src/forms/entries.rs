@@ -300,13 +300,17 @@ fn bills(days: &[BilledDay]) -> Section {
             Cell::figure(format!("{sign}{}", human(one.bytes.abs_diff(one.before_bytes)))),
         ]
     });
-    let table = Table::new(&["Day", "Pool", "Before", "After", "Change"], rows);
+    let table = Table::new(&["Day", "Pool", "Before", "After", "Difference"], rows);
     Section::new("What the pools are billed").block(table.or("No pool's bill changes."))
 }
 
 fn figures(corrected: &CorrectedUsage) -> Section {
     let rows = corrected.days.iter().map(|one| {
-        let pool = Cell::text(one.moved_to.as_deref().or(one.pool.as_deref()).unwrap_or(Statement::NO_POOL));
+        let origin = one.pool.as_deref().unwrap_or(Statement::NO_POOL);
+        let pool = one
+            .moved_to
+            .as_ref()
+            .map_or_else(|| Cell::text(origin), |to| Cell::text(to).note(format!("Moved from {origin}")));
         vec![Cell::text(one.day.to_string()), pool, Cell::bytes(one.reported_bytes), Cell::bytes(one.bytes)]
     });
     let adjustments = corrected.adjustments.iter().map(|one| {

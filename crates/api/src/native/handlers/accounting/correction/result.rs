@@ -88,7 +88,8 @@ fn further_reports(state: &State, request: &NewCorrection, usage: &[(SlaveDay, u
 
     let days: BTreeSet<Day> = usage.iter().map(|(one, _)| one.day).collect();
     let open_days: Vec<Date> = days.range(state.calendar.oldest()..).copied().map(Date::from).collect();
-    if request.undo || request.drop_estimate || open_days.is_empty() {
+    let moves_back = request.set_bytes.is_none() && request.move_to == request.pool;
+    if request.undo || request.drop_estimate || moves_back || open_days.is_empty() {
         return None;
     }
     let open_days = days_text(&open_days);
