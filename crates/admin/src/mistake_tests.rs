@@ -14,6 +14,7 @@ const MAY_HAVE_A_SIGN: &str = "after api_port before cost limit lines max_requeu
 /// Repeatable arguments that replace no stored list. They select, create an object, or change only the entries they name.
 const REPLACE_NO_LIST: &[&str] = &[
     "status ignore",
+    "pool import files",
     "usage adjust slave",
     "usage report level",
     "agent watch",

@@ -267,6 +267,7 @@ fn filled_in(word: &str) -> String {
         "DAY" => "2026-01-31",
         "DURATION" => "2d",
         "SIZE" => "20GB",
+        "$(date +%F)" => "2026-11-22",
         other => other,
     };
     value.to_owned()

@@ -63,7 +63,7 @@ class Site:
         files = ["-M", modules, "-f", self.home / "rsyslog.conf", "-i", self.home / "rsyslog.pid"]
         env = {"LD_LIBRARY_PATH": modules.parent}
         self.rsyslog = Daemon(usr / "sbin/rsyslogd", "-n", *files, log=self.home / "rsyslog.log", env=env)
-        wait_until("rsyslog listens", lambda: socket.create_connection(("127.0.0.1", self.port)).close() or True, ignore=(OSError,))
+        wait_until("rsyslog listens", lambda: socket.create_connection(("127.0.0.1", self.port)), ignore=(OSError,)).close()
 
     def start_service(self) -> None:
         unit = self.localize(manual.block(PAGE, "[Service]")).replace("\\\n", " ")
@@ -71,7 +71,8 @@ class Site:
         [command] = re.findall(r"^ExecStart=(.*)$", unit, re.MULTILINE)
         env = environment(env={**variables, "PATH": f"{self.home}:{os.environ['PATH']}"})
         with open(self.home / "service.log", "ab") as log:
-            self.service = subprocess.Popen(shlex.split(command), env=env, stdout=subprocess.PIPE, stderr=log, start_new_session=True)
+            words = shlex.split(command)
+            self.service = subprocess.Popen(words, env=env, stdout=subprocess.PIPE, stderr=log, start_new_session=True)
 
     def stop_service(self, stop: signal.Signals = signal.SIGTERM) -> None:
         """Signals all processes of the service. `logger` is the last one, and its end closes the pipe that is read here."""
@@ -170,8 +171,8 @@ def export(cluster: Cluster[Member], records: int) -> None:
     print(f"{'records':>10} {'seconds':>8} {'µs each':>8} {'memory MB':>10}")
     for size in (records // 1000, records // 10, records):
         while node.request("GET", "cluster").json()["applied_seq"] <= size:
-            load = ["--url", node.api, "--connections", 64, "--warm-up", "1ms", "--measure", "1s", "--run", next(cluster.sequences)]
-            node.command("bench", "report", *load)
+            load = ["--url", node.api, "--connections", 64, "--warm-up", "1ms", "--measure", "1s"]
+            node.command("bench", "report", *load, "--run", next(cluster.sequences))
 
         command = [cluster.binary, "journal", "tail", "--from", "2020-01-01", "--before", size + 1, "-o", "json", *login]
         started = time.monotonic()

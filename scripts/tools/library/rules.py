@@ -42,7 +42,8 @@ def test_2_under_a_scheduler_the_holder_is_named_after_its_job(customer: Custome
     customer.license(lease=None)
     job = customer.job(env={"SLURM_JOB_ID": "17"}).wait_for("entered")
     name = customer.session()["client"]
-    expect(re.fullmatch(re.escape(f"{socket.gethostname()} job 17 (batch)"[:67]) + " [0-9a-f]{32}", name), f"{name} names the job")
+    start = f"{socket.gethostname()} job 17 (batch)"[:67]
+    expect(re.fullmatch(re.escape(start) + " [0-9a-f]{32}", name), f"{name} names the job")
     job.leave()
 
 

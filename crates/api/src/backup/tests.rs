@@ -129,7 +129,7 @@ fn the_list_of_files_may_have_any_length() {
 fn a_backup_signed_with_an_expired_certificate_is_rejected() {
     let dir = tempfile::tempdir().expect("a directory");
     let ca = ClusterCa::create(CLUSTER).expect("a CA");
-    let late = Head { made: head().made + 900 * 86_400, ..head() };
+    let late = Head { made: head().made + 21 * 365 * 86_400, ..head() };
     let mut file = Vec::new();
     write(&late, dir.path(), &signer(&ca), &mut file).expect("written");
     let error = unpack(&*file, &dir.path().join("to"), None, |_, _| {}).expect_err("it cannot be restored");
