@@ -253,6 +253,7 @@ fn expanded(page: String) -> String {
     let values = [
         ("$(date -u +%F)", "2026-01-31"),
         (r#"$(( $(date -ud "$day" +%s) / 86400 ))"#, "20484"),
+        ("$(date +%F)", "2026-01-31"),
         ("$day", "2026-01-31"),
         ("${size%%[!0-9]*}", "4096"),
         ("$@", ""),
@@ -267,7 +268,6 @@ fn filled_in(word: &str) -> String {
         "DAY" => "2026-01-31",
         "DURATION" => "2d",
         "SIZE" => "20GB",
-        "$(date +%F)" => "2026-11-22",
         other => other,
     };
     value.to_owned()

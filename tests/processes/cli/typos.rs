@@ -118,9 +118,10 @@ fn replacing_a_role_or_group_names_what_it_removes() {
     }
 
     // The other aliases that sound like an addition replace nothing.
-    for line in ["user add ann --no-password", "pool add web --quota 2GB", "key add issuer.pem.pub"] {
+    for line in ["user add ann --no-password", "pool add web --quota 2GB"] {
         cluster.run(line).exits(6);
     }
+    cluster.run("key add issuer.pem.pub").succeeds().prints("nothing was changed");
 }
 
 #[test]
