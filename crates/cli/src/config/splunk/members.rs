@@ -22,7 +22,7 @@ pub(super) type Imported<'a> = BTreeMap<&'a str, SplunkPool>;
 struct Placement<'a> {
     /// The GUID as the input spells it.
     guid: &'a str,
-    /// Its pool in each stack.
+    /// The name of the indexer's pool, by stack id.
     pools: BTreeMap<&'a str, &'a str>,
     /// True if the list of indexers has it, so that it is known to be in no other stack.
     is_complete: bool,
