@@ -119,6 +119,23 @@ async fn the_teams_of_a_dead_shipper_end_as_closed_lines() {
 }
 
 #[tokio::test]
+async fn the_teams_of_a_host_are_closed_once_when_its_last_agent_is_forgotten() {
+    let estate = Estate::new();
+    let check_in = async |id| estate.ask(204, "POST agents", json!({"host": "h1", "id": id})).await;
+    for slave in ["web@h1", "web@h10"] {
+        let report = json!({"slave": slave, "epoch": "qm-transient:a", "sequence": 1, "rows": [{"bytes": 5}]});
+        estate.ask(200, "POST usage", report).await;
+    }
+    for id in ["first", "first", "second"] {
+        check_in(id).await;
+    }
+
+    estate.run_until(12 * DAY);
+    estate.ask(204, "DELETE agents/h1", json!({})).await;
+    assert_eq!(listed(&statement(&estate).await, "missing_data", &["slave", "reason"]), ["web@h1 forgotten"]);
+}
+
+#[tokio::test]
 async fn a_verdict_does_not_add_up_hosts_that_never_ran_together() {
     // The busiest day has 400 bytes, and the quota is 1,000.
     for (large_host, expected) in [(0, "enough"), (450, "unknown")] {

@@ -182,13 +182,13 @@ pub(in crate::domain) fn close_teams(state: &mut State, key: &AgentKey) {
     let Some(agent) = agents.get(key).filter(is_dead).filter(|_| state.rules.closes_silences_of_teams()) else {
         return;
     };
-    if agents.keys().any(|other| other.host == key.host && other != key) {
+    if state.gates.agents.count_on(&key.host) > 1 {
         return;
     }
 
     let hosts = BTreeMap::from([(key.host.as_str(), agent.last_seen)]);
-    let on_host = state.slaves.values().filter(|slave| host_of(&slave.id) == Some(&key.host));
-    let teams = metered(state, on_host.map(AsRef::as_ref)).filter(|slave| is_transient(state, slave));
+    let on_host = state.slaves.teams_on(&key.host).map(AsRef::as_ref);
+    let teams = metered(state, on_host).filter(|slave| is_transient(state, slave));
     let silent: Vec<_> = teams.filter_map(|team| Some((team.id.clone(), since(state, team, &hosts)?))).collect();
     for (id, since) in silent {
         store(state, &id, since);

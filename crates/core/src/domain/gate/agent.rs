@@ -89,6 +89,8 @@ pub struct ReportedGate {
 pub struct Agents {
     by_key: Map<AgentKey, Agent>,
     by_expiry: Set<(Moment, AgentKey)>,
+    /// The number of agents on each host that has any.
+    by_host: Map<Name, usize>,
 }
 
 impl Agent {
@@ -140,15 +142,26 @@ impl Agents {
         &self.by_key
     }
 
+    /// Returns the number of agents on a host, of all accounts.
+    #[must_use]
+    pub fn count_on(&self, host: &Name) -> usize {
+        self.by_host.get(host).copied().unwrap_or(0)
+    }
+
     pub(super) fn insert(&mut self, key: AgentKey, agent: Agent) {
-        self.remove(&key);
-        self.by_expiry.insert((agent.expires, key.clone()));
-        self.by_key.insert(key, agent);
+        let expires = agent.expires;
+        match self.by_key.insert(key.clone(), agent) {
+            Some(old) => _ = self.by_expiry.remove(&(old.expires, key.clone())),
+            None => *self.by_host.entry(key.host.clone()).or_default() += 1,
+        }
+        self.by_expiry.insert((expires, key));
     }
 
     pub(super) fn remove(&mut self, key: &AgentKey) {
-        if let Some(agent) = self.by_key.remove(key) {
-            self.by_expiry.remove(&(agent.expires, key.clone()));
+        let Some(agent) = self.by_key.remove(key) else { return };
+        self.by_expiry.remove(&(agent.expires, key.clone()));
+        if let Some(count) = self.by_host.remove(&key.host).filter(|count| *count > 1) {
+            self.by_host.insert(key.host.clone(), count - 1);
         }
     }
 
@@ -173,8 +186,8 @@ impl Agents {
 
     /// Returns what a checkpoint stores.
     pub(in crate::domain) fn stored(&self) -> &Map<AgentKey, Agent> {
-        // The ignored field is rebuilt.
-        let Agents { by_key, by_expiry: _ } = self;
+        // The ignored fields are rebuilt.
+        let Agents { by_key, by_expiry: _, by_host: _ } = self;
         by_key
     }
 }

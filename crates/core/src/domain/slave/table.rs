@@ -21,7 +21,8 @@ use smallvec::SmallVec;
 use super::Slave;
 use super::lookup_cache::LookupCache;
 use super::slot_array::SlotArray;
-use crate::domain::name::{Map, Set, SlaveId};
+use super::transient::host_of;
+use crate::domain::name::{Map, Name, Set, SlaveId};
 use crate::domain::usage::report::CountedReport;
 
 /// Number of leading bytes of a GUID that are stored inline in the index. Most GUIDs differ in these bytes, so most
@@ -132,6 +133,8 @@ pub struct Slaves {
     free_slots: Set<usize>,
     /// The slots in which reporting slaves were last found.
     lookup_cache: LookupCache,
+    /// The host and the id of each slave that is named `TEAM@HOST`.
+    teams: Set<(Name, SlaveId)>,
 }
 
 impl Slaves {
@@ -269,6 +272,9 @@ impl Slaves {
         let number = self.free_slots.get_min().copied().unwrap_or(self.index.len());
         self.free_slots.remove(&number);
         self.lookup_cache.put(&id, number, self.index.len() + 1);
+        if let Some(host) = host_of(&id) {
+            self.teams.insert((host.into(), id.clone()));
+        }
         self.index.insert(id.into(), number);
         *self.slots.get_mut(number) = Some(slave);
     }
@@ -277,6 +283,9 @@ impl Slaves {
     pub fn remove(&mut self, id: &str) -> Option<Arc<Slave>> {
         let number = self.index.remove(&LookupKey::new(id))?;
         self.free_slots.insert(number);
+        if let Some(host) = host_of(id) {
+            self.teams.remove(&(host.into(), id.into()));
+        }
         self.slots.get_mut(number).take()
     }
 
@@ -300,10 +309,16 @@ impl Slaves {
         self.index.range::<_, LookupKey<'_>>(bounds).map(|(_, number)| self.at(*number))
     }
 
+    /// Returns the slaves that are named `TEAM@HOST` with this host, ordered by GUID.
+    pub fn teams_on<'a>(&'a self, host: &'a Name) -> impl Iterator<Item = &'a Arc<Slave>> {
+        let from_host = self.teams.range((host.clone(), SlaveId::default())..);
+        from_host.take_while(move |(other, _)| other == host).filter_map(|(_, id)| self.get(id))
+    }
+
     /// Returns what a checkpoint stores.
     pub(in crate::domain) fn stored(&self) -> impl Iterator<Item = &Arc<Slave>> {
         // All fields are rebuilt from the slaves.
-        let Slaves { index: _, slots: _, free_slots: _, lookup_cache: _ } = self;
+        let Slaves { index: _, slots: _, free_slots: _, lookup_cache: _, teams: _ } = self;
         self.values()
     }
 }

@@ -127,3 +127,20 @@ fn the_table_is_encoded_like_a_map() {
     assert_eq!(bytes, codec::encode(1, &map));
     assert_eq!(codec::decode::<Slaves>(1, &bytes), Ok(slaves));
 }
+
+#[test]
+fn the_teams_on_a_host_are_found_by_its_exact_name() {
+    let mut slaves = Slaves::new();
+    for id in ["web@h1", "db@h1", "db@h10", "db@h", "h1", "a@b@h1", "gone@h1", "web@h1"] {
+        slaves.insert(id.into(), slave(id, 0));
+    }
+    let before = slaves.clone();
+    slaves.remove("gone@h1");
+
+    let teams =
+        |slaves: &Slaves, host: &str| Vec::from_iter(slaves.teams_on(&host.into()).map(|team| team.id.to_string()));
+    assert_eq!(teams(&slaves, "h1"), ["db@h1", "web@h1"]);
+    assert_eq!(teams(&slaves, "b@h1"), ["a@b@h1"]);
+    assert_eq!(teams(&before, "h1"), ["db@h1", "gone@h1", "web@h1"]);
+    assert_eq!(teams(&codec::decode(1, &codec::encode(1, &slaves)).unwrap(), "h1"), ["db@h1", "web@h1"]);
+}
