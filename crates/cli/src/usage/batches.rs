@@ -4,6 +4,7 @@
 //! its epoch's last report shows that they are duplicates.
 
 use quartermaster_client::{BacklogReport, Report};
+use quartermaster_core::domain::slave::MAX_ROWS_PER_REPORT;
 
 /// The limits of one request. The size is that which a node accepts.
 const MAX_REPORTS: usize = 1_000;
@@ -21,6 +22,14 @@ pub(super) fn split(reports: &[Report], is_late: bool) -> Result<Vec<&[Report]>,
     let mut batches = Vec::new();
     let (mut start, mut bytes) = (0, ENVELOPE_BYTES);
     for (index, report) in reports.iter().enumerate() {
+        if report.rows.len() > MAX_ROWS_PER_REPORT {
+            return Err(format!(
+                "report {} has {} rows, but a report can have only {MAX_ROWS_PER_REPORT}; spread them over several reports",
+                index + 1,
+                report.rows.len()
+            ));
+        }
+
         let json = if is_late { serde_json::to_vec(&as_late(report)) } else { serde_json::to_vec(report) };
         let size = json.map_err(|error| error.to_string())?.len() + 1;
         if ENVELOPE_BYTES + size > MAX_BYTES {
@@ -42,6 +51,7 @@ pub(super) fn split(reports: &[Report], is_late: bool) -> Result<Vec<&[Report]>,
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_client::Row;
     use serde_json::json;
 
     use super::*;
@@ -54,5 +64,18 @@ mod tests {
 
         assert_eq!([count(room), count(room + 1)], [Ok(1), Ok(2)]);
         assert!(count(MAX_BYTES).unwrap_err().starts_with("report 2 has"));
+    }
+
+    #[test]
+    fn a_report_with_too_many_rows_is_named_before_anything_is_sent() {
+        let reports = |rows| {
+            let mut reports = vec![Report::default(); 1_500];
+            reports.push(Report { rows: vec![Row::default(); rows], ..Report::default() });
+            reports
+        };
+        for is_late in [false, true] {
+            assert_eq!(split(&reports(10_000), is_late).map(|batches| batches.len()), Ok(2));
+            assert!(split(&reports(10_001), is_late).unwrap_err().starts_with("report 1501 has 10001 rows"));
+        }
     }
 }
