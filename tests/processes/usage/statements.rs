@@ -109,4 +109,7 @@ fn a_saved_statement_gives_the_days_and_options_for_its_differences() {
     compare("").succeeds().prints("Nothing has changed.");
     std::fs::write(&file, cluster.run("statement -o csv").succeeds().stdout()).unwrap();
     compare("").exits(2).prints_to_stderr("is not the JSON of a statement");
+
+    // This file has no end, so it can only be refused by its beginning.
+    cluster.run("statement --changed-since /dev/zero").exits(2).prints_to_stderr("is not the JSON of a statement");
 }

@@ -3,14 +3,17 @@
 //! The command compares the two statements itself. That works for as long as their days are kept, and for the owner of a
 //! pool, who cannot look at the cluster's past.
 
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{BufReader, Read as _};
 use std::path::Path;
 
+use encoding_rs_io::DecodeReaderBytes;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Cents, Statement, hours_text};
 use quartermaster_presentation::bill_changes::{self, Change, ChangedRow, Changes};
 use quartermaster_presentation::csv::{BOM, quoted};
 use quartermaster_types::quantity::human;
-use quartermaster_types::text;
 use serde_json::json;
 
 use super::statement::title;
@@ -18,20 +21,25 @@ use crate::print::{Kind, format_cell, grid, plain};
 use crate::{Context, Failure};
 
 /// Maximum size of a saved statement, which is that of a response.
-const MAX_FILE_BYTES: usize = 512 << 20;
+const MAX_FILE_BYTES: u64 = 512 << 20;
 
 const CSV_HEADER: &str = "from,to,final,kind,stack,type,name,deleted,owner,bytes_then,bytes_now,bytes_difference,\
     hours_then,hours_now,hours_difference,cost_then,cost_now,cost_difference";
 
-/// Reads the JSON of a statement.
+/// Reads the JSON of a statement. It is parsed while it is read, so that a wrong file is not held in memory.
 pub(super) fn read(path: &Path) -> Result<Statement, Failure> {
-    let file = path.display();
-    let content = text::read_at_most(path, MAX_FILE_BYTES);
-    let content = content.map_err(|error| Failure::usage(format!("cannot read {file}: {error}")))?;
-    serde_json::from_str(&content).map_err(|error| {
-        Failure::usage(format!("{file} is not the JSON of a statement: {error}"))
-            .hint("save each bill with: quartermaster statement -o json > FILE")
-    })
+    let name = path.display();
+    let unreadable = |error: &dyn Display| Failure::usage(format!("cannot read {name}: {error}"));
+    let mut file = File::open(path).map_err(|error| unreadable(&error))?.take(MAX_FILE_BYTES + 1);
+
+    let statement = serde_json::from_reader(BufReader::new(DecodeReaderBytes::new(&mut file)));
+    match statement {
+        _ if file.limit() == 0 => Err(unreadable(&format!("larger than {MAX_FILE_BYTES} bytes"))),
+        Ok(statement) => Ok(statement),
+        Err(error) if error.is_io() => Err(unreadable(&error)),
+        Err(error) => Err(Failure::usage(format!("{name} is not the JSON of a statement: {error}"))
+            .hint("save each bill as plain text in UTF-8, with: quartermaster statement -o json > FILE")),
+    }
 }
 
 /// Requests today's statement, and prints its differences from the one in the file at `path`.
