@@ -1,6 +1,6 @@
 //! The warnings about renewals, copies, and licenses that are added together.
 
-use quartermaster_core::domain::license::Format::{Immuta, Native};
+use quartermaster_core::domain::license::Format::{Elastic, Immuta, Native};
 use serde_json::{Value, json};
 
 use super::{LATER, Site, claims, with};
@@ -103,6 +103,22 @@ async fn replacing_a_future_license_warns_once_of_what_is_lost() {
             let future = site.install(Native, seats(10, JULY_1, LATER)).await;
             assert_eq!(brief(&site.replace(&future, Native, seats(count, starts, LATER)).await.warnings), expected);
         }
+    }
+}
+
+#[tokio::test]
+async fn an_earlier_correction_of_a_waiting_license_names_its_drop_once() {
+    let nodes = |count, starts, expires| with(claims(Elastic, count, expires), "start_date", starts);
+    for (waiting, expected) in [(12, &[("01-18", 12)][..]), (10, &[("01-29", 10), ("01-18", 12)])] {
+        let site = Site::new().await;
+        site.install(Elastic, nodes(12, TODAY, "2027-01-28")).await;
+        let second = site.install(Elastic, nodes(waiting, "2027-01-29", "2028-01-28")).await;
+
+        let warnings = site.replace(&second, Elastic, nodes(8, "2027-01-18", "2028-01-28")).await.warnings;
+        let expected = expected.iter().map(|(day, before)| {
+            format!("from 2027-{day} 00:00, nodes drop from {before} to 8, and their use is unknown")
+        });
+        assert_eq!(warnings, Vec::from_iter(expected));
     }
 }
 

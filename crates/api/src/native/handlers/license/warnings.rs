@@ -165,13 +165,27 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
     let immediate = texts_of(&periods[0]);
     // If one future license replaces another, both have a comparison for the same time.
     let mut seen = BTreeSet::new();
-    for comparisons in later {
-        let found: Vec<_> = comparisons.iter().map(|states| between(&states.before, &states.after)).collect();
-        let texts: Vec<_> = found.iter().map(texts_of).collect();
+    let compare = |states: &'a Comparison| between(&states.before, &states.after);
+    let found: Vec<Vec<_>> = later.iter().map(|comparisons| comparisons.iter().map(compare).collect()).collect();
+    let texts: Vec<Vec<_>> = found.iter().map(|list| list.iter().map(texts_of).collect()).collect();
 
+    // The first list is about removed licenses. It must not repeat what an earlier handover has brought about for good.
+    let has_begun = |text: &String, at: Moment| {
+        later.iter().zip(&texts).skip(1).any(|(comparisons, texts)| {
+            let mut lasting = comparisons.iter().zip(texts).rev().take_while(|(_, texts)| texts.contains(text));
+            lasting.any(|(states, _)| states.from < at)
+        })
+    };
+
+    for (list, found) in found.into_iter().enumerate() {
+        let (comparisons, texts) = (&later[list], &texts[list]);
         for (index, mut period) in found.into_iter().enumerate() {
             let from = comparisons[index].from;
-            let continues = |text: &String| immediate.contains(text) || (index > 0 && texts[index - 1].contains(text));
+            let continues = |text: &String| {
+                immediate.contains(text)
+                    || (index > 0 && texts[index - 1].contains(text))
+                    || (list == 0 && has_begun(text, from))
+            };
             period.retain(|(one, text)| !is_takeover(one) && !continues(text) && seen.insert((from, text.clone())));
 
             for (_, text) in &mut period {
