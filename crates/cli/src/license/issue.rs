@@ -144,7 +144,7 @@ pub(super) fn print_items(context: &Context, output: &Value, items: &[impl Seria
 fn sign(target: &Target<'_>, issuer: &Issuer, cluster: &Cluster) -> Result<PlannedLicense, Failure> {
     let key_id = issuer.public.id();
     let predecessor = target.previous.iter().find(|license| license.key.as_deref() == Some(&key_id));
-    Ok(target.unsigned(predecessor.copied(), cluster.time).sign(&issuer.key)?)
+    Ok(target.unsigned(predecessor.copied(), cluster.time)?.sign(&issuer.key)?)
 }
 
 /// Installs the license and returns the node's response, which is null if a dry run cannot be sent.

@@ -239,7 +239,11 @@ pub(crate) fn entitlements(visit: &Visit, license: &License) -> Cell {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quota_text(*quota_bytes))),
         Term::Seats { count: 1, seats, .. } => Some(format!("1 seat of {seats}")),
         Term::Seats { count, seats, .. } => Some(format!("{} seats of {seats}", grouped(*count))),
-        Term::Accounts { accounts, .. } => Some(quantity::of_accounts(*accounts)),
+        Term::Accounts { accounts, soft_accounts: 0, .. } => Some(quantity::of_accounts(*accounts)),
+        Term::Accounts { accounts, soft_accounts, .. } => {
+            let total = accounts.saturating_add(*soft_accounts);
+            Some(format!("{}, or {total} with its soft seats", quantity::of_accounts(*accounts)))
+        }
         Term::Level { level, limit: Some(limit) } => Some(quantity::of_level(*limit, &level.replace('_', " "))),
         Term::Level { level, limit: None } if !has_limit => Some(format!("unlimited {}", level.replace('_', " "))),
         Term::Features { features } if !features.is_empty() => Some(joined(features)),

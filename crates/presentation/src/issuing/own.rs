@@ -148,7 +148,12 @@ impl<'a> Target<'a> {
 
     /// Returns the new license, as the next issue in the series of `predecessor` if there is one. `starts` must be the
     /// cluster's time, because another clock may be ahead, and the license has to be valid immediately.
-    pub fn unsigned(&self, predecessor: Option<&License>, starts: Timestamp) -> UnsignedLicense {
+    pub fn unsigned(&self, predecessor: Option<&License>, starts: Timestamp) -> Result<UnsignedLicense, Obstacle> {
+        if let Some(expires) = self.expires.filter(|expires| *expires <= starts) {
+            let message = format!("the expiry {expires} is in the past; choose a later one, or `never`");
+            return Err(Obstacle::new(ObstacleKind::InvalidTerms, message));
+        }
+
         // The API's field `issue` is the id of the series, whereas the claim `issue` below is the number within it.
         let series = predecessor.map_or_else(|| uuid::Uuid::new_v4().to_string(), |license| license.issue.clone());
 
@@ -167,7 +172,12 @@ impl<'a> Target<'a> {
         };
 
         let replaced = self.previous.iter().map(|license| license.id.clone()).collect();
-        UnsignedLicense { format: Format::Native, claims: ClaimsFile(claims), now: Moment(starts.millis()), replaced }
+        Ok(UnsignedLicense {
+            format: Format::Native,
+            claims: ClaimsFile(claims),
+            now: Moment(starts.millis()),
+            replaced,
+        })
     }
 
     /// Returns a note with the total if licenses from other issuers add to the amount.

@@ -217,7 +217,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         .cli("ask the issuer for a license for this cluster; to see this license's terms", "license inspect FILE"),
         Refusal::LastLicenseOfActiveGroup { group } => conflict(
             format!("cannot remove the last license of the active group {group}"),
-            "install another license or activate another group first",
+            "first install another license, or activate another group if you use several",
         )
         .command("group list"),
         Refusal::BadStack { stack, group } => bad_request(

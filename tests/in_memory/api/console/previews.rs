@@ -241,3 +241,56 @@ async fn a_changed_pattern_names_the_slaves_that_leave() {
     preview.is(200, "This change moves 1 slave to pool auto_generated_pool_enterprise: web-1.");
     desk.submit("edit-pool?name=web", &[("slaves", "*-prod")]).await.is(400, "can never match");
 }
+
+#[tokio::test]
+async fn revoking_the_only_volume_is_not_said_to_make_no_difference() {
+    let desk = Desk::new().await;
+    let id = desk.read("licenses?search=Acme").await["items"][0]["id"].as_str().unwrap().to_owned();
+    let preview = desk.get(&format!("/ui/do/revoke-license?name={id}")).await;
+    preview.is(200, "drops from 100 GB to 0 bytes");
+    assert!(!preview.text.contains("makes no difference"), "{}", preview.text);
+}
+
+#[tokio::test]
+async fn the_licenses_of_later_years_are_kept_although_they_share_a_uid() {
+    const YEAR_MS: u64 = 365 * 86_400_000;
+    let desk = Desk::new().await;
+    for year in 0..3 {
+        let starts = super::BEGIN - 86_400_000 + year * YEAR_MS;
+        let license = json!({"license": {
+            "status": "active", "uid": "contract-7", "type": "platinum", "issued_to": "Acme", "issuer": "API", "max_nodes": 12,
+            "issue_date_in_millis": starts, "start_date_in_millis": starts, "expiry_date_in_millis": starts + YEAR_MS - 1,
+        }});
+        desk.act("install-license", &[("text", &license.to_string())]).await;
+    }
+
+    let licenses = desk.read("licenses").await;
+    assert_eq!(licenses["items"].as_array().unwrap().iter().filter(|one| one["issue"] == "contract-7").count(), 3);
+}
+
+#[tokio::test]
+async fn a_past_expiry_is_refused_in_the_words_of_the_form() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/issue-license").await;
+    desk.send(&form, &[("quota", "5GB"), ("expires", "2026-11-21")]).await.is(400, "is in the past");
+    desk.send(&form, &[("quota", "5GB"), ("expires", "2026-11-22")]).await.is(200, "Will be added");
+}
+
+#[tokio::test]
+async fn soft_seats_are_shown_with_the_number_that_they_allow() {
+    let desk = Desk::new().await;
+    let license = super::signed_as(super::Format::Immuta, json!({"seats": 50, "softSeats": 5}));
+    desk.act("install-license", &[("text", &license)]).await;
+    desk.get("/ui/licenses").await.is(200, "50 accounts of this cluster, or 55 with its soft seats");
+}
+
+#[tokio::test]
+async fn removing_a_rule_warns_of_a_mistyped_name_but_not_of_one_that_has_the_rule() {
+    let desk = Desk::new().await;
+    for (form, path, field) in [("reserve-seats", "reservations", "seats"), ("limit-tokens", "limits", "tokens")] {
+        desk.api("PUT", &format!("seats/review/{path}/user:ann"), json!({field: 1})).await;
+        let form = desk.get(&format!("/ui/do/{form}?name=review")).await;
+        desk.send(&form, &[("for", "user:anm"), (field, "0")]).await.is(200, "anm does not exist");
+        desk.send(&form, &[("for", "user:ann"), (field, "0")]).await.is(303, "");
+    }
+}

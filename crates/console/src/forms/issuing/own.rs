@@ -63,7 +63,7 @@ impl Order {
                 row.license = Some(current.clone());
             } else {
                 // A series belongs to one key, and the console never uses a key again.
-                let unsigned = target.unsigned(None, now);
+                let unsigned = target.unsigned(None, now)?;
                 row.license = Some(unsigned.preview()?);
                 row.set_replaced(&target.previous);
                 let terms = format!("{} {:?}", target.amount.number(), target.expires);

@@ -188,7 +188,10 @@ pub(in crate::native) async fn reserve(call: &mut Call) -> Result {
     let command = SeatCommand::Reserve { seat_type, principal: principal.clone(), seats: request.seats };
     let reply = call.submit(Command::Seat(command), &body).await?;
     let state = &reply.view.state;
-    Ok(warn_of_unknown(one(state, call.path_param(0))?, state, (request.seats > 0).then_some(&principal)))
+
+    // The rule of a deleted account can be removed without a warning, but a mistyped name removes nothing.
+    let is_removed = request.seats == 0 && !reply.outcome.events().is_empty();
+    Ok(warn_of_unknown(one(state, call.path_param(0))?, state, (!is_removed).then_some(&principal)))
 }
 
 /// Lists a type's queue in order. The cursor is the number of entries up to the last one that was returned.

@@ -31,8 +31,11 @@ pub(in crate::native) async fn limit(call: &mut Call) -> Result {
     let seat_type = call.path_param(0).into();
     let principal = principal(call.path_param(1))?;
     let command = SeatCommand::Limit { seat_type, principal: principal.clone(), tokens: request.tokens };
-    let state = call.submit(Command::Seat(command), &body).await?.view.state;
-    Ok(super::warn_of_unknown(one(&state, call.path_param(0))?, &state, (request.tokens > 0).then_some(&principal)))
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    let state = &reply.view.state;
+
+    let is_removed = request.tokens == 0 && !reply.outcome.events().is_empty();
+    Ok(super::warn_of_unknown(one(state, call.path_param(0))?, state, (!is_removed).then_some(&principal)))
 }
 
 /// Removes the waiting jobs of the user in the path from one type's queue, or from all queues if the body names no
