@@ -1,4 +1,4 @@
-//! Running text, in which a date is never split across lines.
+//! Running text, in which a date or a short address is never split across lines.
 //!
 //! The product's fixed sentences can also have *markup*: code between backticks, and paths of the manual's pages. Any
 //! text that may contain a user's words is plain. The template escapes every span, and a link can only lead into this
@@ -12,6 +12,8 @@ use crate::manual;
 
 /// The shapes of a date with and without a time, longest first. `0` stands for any digit.
 const DATE_SHAPES: [&str; 3] = ["0000-00-00 00:00:00", "0000-00-00 00:00", "0000-00-00"];
+/// Maximum length of an address that stays on one line. Any IPv4 address fits with its port, also on a phone.
+const MAX_ADDRESS_BYTES: usize = 29;
 
 #[derive(Default, Template)]
 #[template(path = "prose.html")]
@@ -23,7 +25,7 @@ pub(crate) struct Prose {
 
 enum Span<'a> {
     Text(&'a str),
-    Date(&'a str),
+    Unbroken(&'a str),
     Code(&'a str),
     /// The path of a page of the manual.
     Page(&'a str),
@@ -77,8 +79,9 @@ impl Prose {
         if !before.is_empty() && !before.ends_with([' ', '(']) {
             return None;
         }
-        if let Some(date) = leading_date(rest) {
-            return Some((Span::Date(date), date.len()));
+        let is_address = rest.len() <= MAX_ADDRESS_BYTES && rest.contains("://") && !rest.contains(' ');
+        if let Some(word) = leading_date(rest).or(is_address.then_some(rest)) {
+            return Some((Span::Unbroken(word), word.len()));
         }
         if self.markup_start.is_none_or(|offset| start < offset) {
             return None;
