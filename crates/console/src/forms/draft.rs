@@ -151,7 +151,9 @@ impl<'a> Draft<'a> {
         }
 
         let removes_entries = self.action.fields.iter().any(|field| edits::removes_entries(field, &self.values));
-        self.has_consequences = removes_entries || !self.warnings(self.call()).await.is_empty();
+        // The user of a preview relies on it, so a changed input gets another one even if it is harmless.
+        let was_previewed = !self.values.get(PREVIEWED).is_empty();
+        self.has_consequences = removes_entries || was_previewed || !self.warnings(self.call()).await.is_empty();
     }
 
     /// Returns the warnings of a dry run. An error is left for the real request, whose refusal the journal records.

@@ -1,5 +1,7 @@
 //! A confirmation does no more than its preview has shown.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::{Answer, Desk, PASSWORD, between, signed, unescape};
@@ -153,22 +155,53 @@ async fn removing_a_license_asks_again_if_another_amount_would_remain() {
     again.is(200, ">100 GB<");
 }
 
+/// The forms that only the next test sends, each with an input that has a preview.
+const FURTHER_CASES: &[(&str, &[(&str, &str)])] = &[
+    ("reserve-seats?name=review", &[("for", "user:nobody"), ("seats", "1")]),
+    ("limit-tokens?name=review", &[("for", "user:nobody"), ("tokens", "1")]),
+    ("edit-trust?name=ann", &[("trust", "")]),
+    ("edit-links?name=lab", &[("links", "")]),
+    ("correct-day?DAY", &[("set_bytes", "5GB")]),
+    ("add-refused-usage?DAY", &[("set_bytes", "5GB")]),
+    ("move-usage?DAY", &[("move_to", "db")]),
+    ("undo-move?DAY", &[("pool", "web")]),
+    ("undo-correction?DAY", &[("pool", "web")]),
+    ("drop-estimate?DAY", &[]),
+    ("accept-loss?DAY", &[]),
+    ("reopen-loss?DAY", &[]),
+    ("accept-pool-losses?DAY", &[("pool", "web")]),
+    ("adjust-pool?DAY", &[("bytes", "1GB"), ("pool", "web")]),
+    ("undo-adjustment?DAY", &[("pool", "web")]),
+];
+
+/// Returns another value for an input.
+fn other_value(name: &str, value: &str) -> String {
+    match (name, value) {
+        ("user", _) => "bob".to_owned(),
+        ("for", _) => "user:bob".to_owned(),
+        ("pool" | "move_to", "web") => "db".to_owned(),
+        ("pool" | "move_to", _) => "web".to_owned(),
+        ("day" | "from", _) => "2026-11-21".to_owned(),
+        ("roles", _) => "admin".to_owned(),
+        ("text", _) => signed(json!({"quota": "7GB"})),
+        ("subtract" | "even_borrowed", _) => "true".to_owned(),
+        ("disabled", _) => String::new(),
+        _ => format!("1{value}"),
+    }
+}
+
 #[tokio::test]
 async fn no_input_of_any_form_can_be_changed_after_its_preview() {
-    let mut cases = cases();
-    cases.push(("reserve-seats?name=review", vec![("for", "user:ann".into()), ("seats", "1".into())], None));
-    let reason = || ("_reason", "ticket 7".to_owned());
-    let day = "name=web-1&from=2026-11-22&to=2026-11-22";
-    let forms = ["correct-day", "move-usage", "undo-correction", "accept-loss", "adjust-pool"]
-        .map(|form| format!("{form}?{day}"));
-    let typed = [("set_bytes", "5GB"), ("move_to", "db"), ("pool", "web"), ("to", "2026-11-22"), ("bytes", "1GB")];
-    let of_entries =
-        forms.iter().zip(typed).map(|(form, (name, text))| (form.as_str(), vec![(name, text.to_owned()), reason()]));
+    let further = FURTHER_CASES.iter().map(|(form, typed)| {
+        let typed = typed.iter().chain(&[("_reason", "ticket 7")]).map(|(name, text)| (*name, (*text).to_owned()));
+        (*form, typed.collect())
+    });
 
     let mut changed = 0;
-    for (form, typed) in cases.into_iter().map(|(form, typed, _)| (form, typed)).chain(of_entries) {
+    for (form, typed) in cases().into_iter().map(|(form, typed, _)| (form, typed)).chain(further) {
         let desk = desk().await;
         desk.api("POST", "users", json!({"name": "bob", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+        let form = form.replace("DAY", "name=web-1&from=2026-11-22&to=2026-11-22");
         let form =
             form.replace("ACME", &desk.license_id("Acme").await).replace("OTHER", &desk.license_id("Other").await);
         let mut preview = desk.get(&format!("/ui/do/{form}")).await;
@@ -176,38 +209,26 @@ async fn no_input_of_any_form_can_be_changed_after_its_preview() {
             let typed: Vec<(&str, &str)> = typed.iter().map(|(name, text)| (*name, text.as_str())).collect();
             preview = desk.send(&preview, &typed).await;
         }
-        // The other forms have no preview, or one only for as long as their input has consequences.
-        let always_previews = !form.starts_with("edit-user") && !form.starts_with("reserve");
-        if preview.status != 200 || preview.form().get("_previewed").is_none_or(String::is_empty) {
-            continue;
-        }
+        preview.is(200, "");
+
+        // A password is typed after its preview, which does not depend on it.
+        let names = between(&preview.text, "<input", ">").chain(between(&preview.text, "<textarea", ">"));
+        let names = names.chain(between(&preview.text, "<select", ">"));
+        let names = names.filter(|tag| !tag.contains("\"hidden\"") && !tag.contains("\"file\""));
+        let names = names.filter_map(|tag| between(tag, " name=\"", "\"").next());
+        let names = names.filter(|name| !name.starts_with('_') && *name != "q" && !form.starts_with("set-password"));
 
         let records = desk.cluster.in_memory.view().state.heads.seq;
-        let names =
-            between(&preview.text, " name=\"", "\"").filter(|name| !name.starts_with('_') && !name.contains('.'));
-        for name in
-            names.filter(|name| preview.form().contains_key(*name) || *name == "subtract" || *name == "even_borrowed")
-        {
-            let other = match (name, preview.form().get(name).map_or("", String::as_str)) {
-                ("user", _) => "bob".to_owned(),
-                ("for", _) => "user:bob".to_owned(),
-                ("pool" | "move_to", "web") => "db".to_owned(),
-                ("pool" | "move_to", _) => "web".to_owned(),
-                ("text", _) => signed(json!({"quota": "7GB"})),
-                ("subtract" | "even_borrowed", _) => "true".to_owned(),
-                (_, value) => format!("1{value}"),
-            };
+        for name in BTreeSet::from_iter(names) {
+            let other = other_value(name, preview.form().get(name).map_or("", String::as_str));
             let mut typed = vec![(name, other.as_str())];
             let label = between(&preview.text, "Type “", "” to confirm").next().map(unescape);
             typed.extend(label.as_deref().map(|label| ("_confirmed", label)));
 
-            let answer = desk.send(&preview, &typed).await;
-            if always_previews || name == "for" {
-                assert_ne!(answer.status, 303, "{form} has saved another {name}");
-                assert_eq!(desk.cluster.in_memory.view().state.heads.seq, records, "{form} has saved another {name}");
-                changed += 1;
-            }
+            assert_ne!(desk.send(&preview, &typed).await.status, 303, "{form} has saved another {name}");
+            assert_eq!(desk.cluster.in_memory.view().state.heads.seq, records, "{form} has saved another {name}");
+            changed += 1;
         }
     }
-    assert!(changed > 30, "{changed}");
+    assert!(changed > 60, "{changed}");
 }
