@@ -5,9 +5,10 @@ use serde_json::json;
 
 use super::ActionId;
 use super::action::{Action, Confirm, NextStep, action};
-use super::entries::{self, RETIRED, with_fields};
+use super::entries::{self, with_fields};
 use super::field::{Field, Kind, field};
 use super::flow::Flow;
+use super::retirement::RETIRED;
 use super::subject::Subject;
 
 const DAY: Field = field("day", "Day", Kind::Date, "");

@@ -1,35 +1,25 @@
-//! The forms that close a month: they correct or move a day, accept an entry of a statement, or forget retired slaves.
+//! The forms that close a month: they correct or move a day, or accept an entry of a statement.
 //!
-//! A link to such a form names the slave, the days and the pool, and carries the query of the page to return to. A
-//! dry run does not say which entries a request would settle, so the preview looks them up in the statement of its days.
+//! A link to such a form names the slave, the days and the pool, and carries the query of the page to return to.
 
-use std::collections::BTreeSet;
-
-use hyper::Method;
 use quartermaster_api::request::split_query;
 use quartermaster_api::response::Response;
-use quartermaster_types::api::{
-    BilledDay, CorrectedUsage, Date, LossKind, OpenEntry, RemedyAction, Statement, range_text,
-};
-use quartermaster_types::quantity::{bytes, human};
+use quartermaster_types::api::{Date, LossKind, OpenEntry, RemedyAction, Statement};
 use serde_json::{Value, json};
 
 use super::draft::was_processed;
+use super::retirement::RETIRED;
 use super::subject::SubjectState;
 use super::{ActionId, Values, button};
-use crate::api::{Call, Problem, Result, body};
+use crate::api::{Call, Problem, Result};
 use crate::url::Url;
-use crate::view::{Block, Cell, Choice, Control, Link, Section, Table};
+use crate::view::Link;
 use crate::visit::Visit;
 
 /// The parameters with the query of the page that has led to the form, and with its name unless it is the statement.
 const BACK: &str = "back";
 const PAGE: &str = "page";
 const PAGES: [&str; 2] = ["pool", "slave"];
-/// The field with the slaves to forget.
-pub(super) const RETIRED: &str = "retired";
-/// Maximum number of slaves that one form forgets.
-const MAX_RETIRED: usize = 500;
 
 /// Some days of a slave or a pool.
 #[derive(Clone, Copy)]
@@ -143,11 +133,11 @@ pub(super) async fn moved(visit: &Visit) -> Result<SubjectState> {
     Ok(state)
 }
 
-async fn statement(visit: &Visit, from: &str, to: &str) -> Result<Statement> {
+pub(super) async fn statement(visit: &Visit, from: &str, to: &str) -> Result<Statement> {
     visit.api.get(of_days(Url::api("statement"), from, to)).await
 }
 
-fn non_empty(text: &str) -> Option<&str> {
+pub(super) fn non_empty(text: &str) -> Option<&str> {
     Some(text.trim()).filter(|text| !text.is_empty())
 }
 
@@ -192,7 +182,7 @@ pub(super) async fn adjust(visit: &Visit, values: &Values, call: &Call) -> Resul
 }
 
 /// Returns the adjustment of the pool and index that a form names, given the statement of its day.
-fn earlier_adjustment(statement: &Statement, values: &Values) -> i64 {
+pub(super) fn earlier_adjustment(statement: &Statement, values: &Values) -> i64 {
     let [pool, index] = ["pool", "index"].map(|name| non_empty(values.get(name)));
     let mut of_pools = statement.adjustments.iter().filter(|one| !one.late && one.slave.is_none());
     of_pools.find(|one| one.pool.as_deref() == pool && one.index.as_deref() == index).map_or(0, |one| one.bytes)
@@ -206,179 +196,4 @@ pub(super) fn for_form(mut problem: Problem) -> Problem {
         None => message,
     };
     problem
-}
-
-/// What a form does to the statement of its days.
-#[derive(Default)]
-pub(super) struct Effects {
-    pub(super) sections: Vec<Section>,
-    /// A text for each effect that needs another preview if it is new.
-    pub(super) consequences: Vec<String>,
-}
-
-/// Describes a request, given the response to its dry run.
-pub(super) async fn effects(visit: &Visit, id: ActionId, values: &Values, response: &Response) -> Result<Effects> {
-    let [from, to] = ["from", "to"].map(|name| values.get(if values.has(name) { name } else { "day" }));
-    let statement = statement(visit, from, to).await?;
-    let is_of_pool = matches!(id, ActionId::AcceptPoolLosses | ActionId::AdjustPool | ActionId::UndoAdjustment);
-    let (name, pool) = (visit.param("name"), non_empty(values.get("pool")));
-    let is_affected = |slave: Option<&str>, of: &Option<String>| {
-        if is_of_pool { of.as_deref() == pool } else { slave == Some(name) }
-    };
-
-    // Somebody else may correct the same days before the confirmation.
-    let earlier = statement.adjustments.iter().filter(|one| !one.late && is_affected(one.slave.as_deref(), &one.pool));
-    let earlier = earlier.map(|one| format!("{} {:?} {} {};", one.day, one.pool, one.bytes, one.reason));
-    let mut effects = Effects { sections: Vec::new(), consequences: vec![earlier.collect()] };
-
-    let mut adjustment = 0;
-    if let Ok(corrected) = body::<CorrectedUsage>(response) {
-        effects.sections.extend([figures(&corrected), bills(&corrected.pools)]);
-        // Today's usage grows all the time.
-        let closed = corrected.days.iter().filter(|one| one.day < visit.clock.days_ago(0));
-        effects.consequences.extend(closed.map(|one| format!("{} {:?} {}", one.day, one.pool, one.reported_bytes)));
-    } else if matches!(id, ActionId::AdjustPool | ActionId::UndoAdjustment) {
-        let earlier = earlier_adjustment(&statement, values);
-        let amount = i64::try_from(bytes(values.get("bytes")).unwrap_or(0)).unwrap_or(i64::MAX);
-        let amount = if values.get("subtract").is_empty() { amount } else { -amount };
-        let change = if id == ActionId::AdjustPool { amount } else { -earlier };
-        adjustment = earlier.saturating_add(change);
-
-        let rows = statement.pools.iter().filter(|row| row.name.as_deref() == pool);
-        let before_bytes = rows.map(|row| row.used_bytes).fold(0, u64::saturating_add);
-        let bytes = before_bytes.saturating_add_signed(change);
-        let day = BilledDay { day: statement.from, pool: pool.map(str::to_owned), before_bytes, bytes };
-        effects.sections.push(bills(&[day]));
-    }
-
-    // An adjustment that adds settles the missing data, and one that subtracts the overlaps.
-    let is_settled = |kind| match kind {
-        _ if id != ActionId::AdjustPool || adjustment == 0 => true,
-        LossKind::Estimate => false,
-        kind => (kind == LossKind::Overlap) == (adjustment < 0),
-    };
-    let (title, entries): (_, Vec<_>) = match id {
-        ActionId::ReopenLoss => {
-            let losses = statement.accepted_losses.iter().filter(|one| is_affected(Some(&one.slave), &one.pool));
-            (
-                "Entries that are open again",
-                losses.map(|one| (&one.slave, range_text(one.from, one.to), &one.cause)).collect(),
-            )
-        }
-        ActionId::UndoCorrection
-        | ActionId::UndoAdjustment
-        | ActionId::DropEstimate
-        | ActionId::MoveUsage
-        | ActionId::UndoMove => return Ok(effects),
-        _ => {
-            let open =
-                statement.entries.iter().filter(|one| is_affected(Some(&one.slave), &one.pool) && is_settled(one.kind));
-            (
-                "Entries that this settles",
-                open.map(|one| (&one.slave, range_text(one.from, one.to), &one.cause)).collect(),
-            )
-        }
-    };
-
-    effects.consequences.extend(entries.iter().map(|(slave, days, cause)| format!("{slave} {days} {cause}")));
-    let rows = entries
-        .iter()
-        .map(|(slave, days, cause)| vec![Cell::text(visit.label(slave)), Cell::text(days), Cell::text(cause)]);
-    let table = Table::new(&["Slave", "Days", "Cause"], rows);
-    effects.sections.push(Section::new(title).block(table.or("There are none on these days.")));
-    Ok(effects)
-}
-
-fn bills(days: &[BilledDay]) -> Section {
-    let rows = days.iter().map(|one| {
-        let sign = if one.bytes < one.before_bytes { '-' } else { '+' };
-        vec![
-            Cell::text(one.day.to_string()),
-            Cell::text(one.pool.as_deref().unwrap_or(Statement::NO_POOL)),
-            Cell::bytes(one.before_bytes),
-            Cell::bytes(one.bytes),
-            Cell::figure(format!("{sign}{}", human(one.bytes.abs_diff(one.before_bytes)))),
-        ]
-    });
-    let table = Table::new(&["Day", "Pool", "Before", "After", "Difference"], rows);
-    Section::new("What the pools are billed").block(table.or("No pool's bill changes."))
-}
-
-fn figures(corrected: &CorrectedUsage) -> Section {
-    let rows = corrected.days.iter().map(|one| {
-        let origin = one.pool.as_deref().unwrap_or(Statement::NO_POOL);
-        let pool = one
-            .moved_to
-            .as_ref()
-            .map_or_else(|| Cell::text(origin), |to| Cell::text(to).note(format!("Moved from {origin}")));
-        vec![Cell::text(one.day.to_string()), pool, Cell::bytes(one.reported_bytes), Cell::bytes(one.bytes)]
-    });
-    let adjustments = corrected.adjustments.iter().map(|one| {
-        format!(
-            "The pool also has an adjustment of {} on {} ({}), which still applies.",
-            one.change(),
-            one.day,
-            one.reason
-        )
-    });
-    Section::new("The bill afterwards")
-        .block(Table::new(&["Day", "Pool", "Reported", "Billed"], rows).or("No figure changes."))
-        .blocks(adjustments.chain(corrected.notes.iter().cloned()).map(Block::text))
-}
-
-/// Returns true if an entry's slave can be forgotten.
-pub(crate) fn can_forget(entry: &OpenEntry) -> bool {
-    entry.remedies.iter().any(|remedy| remedy.action == RemedyAction::Forget)
-}
-
-/// Returns the first entry of each silent slave in the period that the link to the form names.
-async fn silent_slaves(visit: &Visit) -> Result<Vec<OpenEntry>> {
-    let mut entries = statement(visit, visit.param("from"), visit.param("to")).await?.entries;
-    let mut slaves = BTreeSet::new();
-    entries.retain(|entry| can_forget(entry) && slaves.insert(entry.slave.clone()));
-    Ok(entries)
-}
-
-/// Returns a checkbox for each silent slave. Those that hold the statement come first.
-pub(super) async fn picker(visit: &Visit) -> Control {
-    let entries = silent_slaves(visit).await.unwrap_or_default();
-    let choice = |entry: &OpenEntry| {
-        let pool = entry.pool.as_deref().unwrap_or(Statement::NO_POOL);
-        Choice::new(
-            &entry.slave,
-            visit.label(&entry.slave),
-            &format!("{pool}, silent on {}", range_text(entry.from, entry.to)),
-        )
-    };
-    Control::Checkboxes(entries.iter().take(MAX_RETIRED).map(choice).collect())
-}
-
-/// Sends a request for each ticked slave, unless one of them has reported since. The last has the form's idempotency key.
-pub(super) async fn forget(visit: &Visit, values: &Values, call: &Call) -> Result<Response> {
-    let slaves: Vec<&str> = values.get(RETIRED).lines().collect();
-    let Some((last, others)) = slaves.split_last().filter(|_| slaves.len() <= MAX_RETIRED) else {
-        return Err(Problem::bad_input(format!("choose 1 to {MAX_RETIRED} slaves")));
-    };
-
-    // A slave that is gone is left to the API, which recognizes the repeated requests of a double click.
-    let silent = silent_slaves(visit).await?;
-    let has_reported = |slave: &&&str| visit.knows_slave(slave) && silent.iter().all(|entry| entry.slave != **slave);
-    if let Some(slave) = slaves.iter().find(has_reported) {
-        return Err(Problem::bad_input(format!("slave {} is no longer silent", visit.label(slave))));
-    }
-
-    let request = |slave: &str, key| {
-        let url = Url { pairs: call.url.pairs.clone(), ..Url::api("slaves").join(slave) };
-        Call { key, reason: call.reason.clone(), ..Call::new(Method::DELETE, url, "") }
-    };
-    for (index, slave) in others.iter().enumerate() {
-        visit.api.write(&request(slave, format!("{}-{index}", call.key))).await?;
-    }
-    visit.api.write(&request(last, call.key.clone())).await
-}
-
-pub(super) fn retirement(visit: &Visit, values: &Values) -> Effects {
-    let names = Cell::names(values.get(RETIRED).lines().map(|slave| visit.label(slave)));
-    let section = Section::new("Slaves that are forgotten").block(Block::facts([("Slaves", names)]));
-    Effects { sections: vec![section], consequences: Vec::new() }
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::issuing::upload;
 use super::values::UPLOADS;
-use super::{Values, entries, grants, password, slaves};
+use super::{Values, grants, password, retirement, slaves};
 use crate::api::{Problem, Result, plain};
 use crate::url::Url;
 use crate::view::{Choice, Control, Input, glossary};
@@ -248,7 +248,7 @@ impl Field {
                 Control::Lines
             }
             Kind::PoolSlaves => slaves::picker(visit).await,
-            Kind::SilentSlaves => entries::picker(visit).await,
+            Kind::SilentSlaves => retirement::picker(visit).await,
             Kind::Pool => target_pool_control(visit).await,
             Kind::User => name_control(names(visit, "users").await, "Yourself", values.get(self.name)),
             Kind::UserGroup => name_control(names(visit, "user-groups").await, "No group", values.get(self.name)),

@@ -6,9 +6,9 @@ use quartermaster_types::api::{Page, UserGroup};
 use serde_json::Value;
 
 use super::actions::MEMBERS;
-use super::entries::Effects;
+use super::effects::{self, Effects};
 use super::issuing::Purpose;
-use super::{ActionId, Values, acceptance, edits, entries, password, preview, token};
+use super::{ActionId, Values, acceptance, edits, entries, password, preview, retirement, token};
 use crate::api::{Call, Problem, Result, body};
 use crate::view::{Block, Input, Notice, Prose, Tone};
 use crate::visit::Visit;
@@ -116,7 +116,7 @@ impl Flow {
             Flow::Entry => visit.api.write(call).await.map_err(entries::for_form),
             Flow::Adjustment => Box::pin(entries::adjust(visit, values, call)).await,
             Flow::Token => token::write(visit, call).await,
-            Flow::Retirement => entries::forget(visit, values, call).await,
+            Flow::Retirement => retirement::forget(visit, values, call).await,
             _ => visit.api.write(call).await,
         }
     }
@@ -130,8 +130,8 @@ impl Flow {
         dry_run: &Response,
     ) -> Result<Option<Effects>> {
         Ok(match self {
-            Flow::Entry | Flow::Adjustment => Some(Box::pin(entries::effects(visit, id, values, dry_run)).await?),
-            Flow::Retirement => Some(entries::retirement(visit, values)),
+            Flow::Entry | Flow::Adjustment => Some(Box::pin(effects::describe(visit, id, values, dry_run)).await?),
+            Flow::Retirement => Some(retirement::effects(visit, values)),
             _ => None,
         })
     }
