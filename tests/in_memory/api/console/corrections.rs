@@ -1,12 +1,17 @@
 //! Random remedies and undos give the ledger's bill, through the forms and through the printed commands.
 //!
 //! One slave moves from the pool `web` to `shop` within a day. The ledger has what each of the two parts of that day is billed,
-//! and to which pool.
+//! and to which pool. The commands are run by the real program, over a socket.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 
 use quartermaster_core::domain::time::Moment;
+use quartermaster_server::http::limits::Limits;
+use quartermaster_server::http::listener::Listener;
+use quartermaster_server::http::{ListenerKind, ServerState};
 use serde_json::{Value, json};
+use tokio::runtime::Handle;
 
 use super::super::corrections::correct;
 use super::super::fixture::stamp;
@@ -41,7 +46,9 @@ async fn desk() -> Desk {
 impl Desk {
     /// Sends a report for the final day, which is refused.
     async fn refuse(&self, sequence: u64, bytes: u64) {
-        let report = json!({"slave": "web-1", "sequence": sequence, "time": Moment(BEGIN).to_string(), "rows": [{"bytes": bytes}]});
+        // An acceptance covers the refusals up to its time.
+        self.cluster.in_memory.set_time(stamp(self.cluster.in_memory.view().state.now.0 + 1_000));
+        let report = json!({"slave": "web-1", "sequence": sequence, "time": Moment(BEGIN + sequence).to_string(), "rows": [{"bytes": bytes}]});
         let response = self.api("POST", "usage/late", json!({"reports": [{"report": report}]})).await;
         assert!(self.statement().await["entries"].to_string().contains("refused"), "{response}");
     }
@@ -74,18 +81,37 @@ impl Desk {
         preview
     }
 
-    /// Sends the request of the statement's command that has this option.
-    async fn run_printed(&self, option: &str) {
+    /// Runs a command in a shell, as the administrator.
+    async fn run(&self, line: &str) {
+        let state = ServerState::new(self.cluster.context.clone(), None, Limits::default());
+        let address = "127.0.0.1:0".parse().unwrap();
+        let listener = Listener::start(state, ListenerKind::Api, address, None, &Handle::current()).await.unwrap();
+        let home = tempfile::tempdir().unwrap();
+        std::fs::write(home.path().join("password"), super::PASSWORD).unwrap();
+
+        let mut command = Command::new("sh");
+        command.args(["-c", &line.replacen("quartermaster", "\"$0\"", 1), env!("CARGO_BIN_EXE_quartermaster")]);
+        command.env_clear().env("HOME", home.path()).env("QUARTERMASTER_ADDR", format!("http://{}", listener.address));
+        command.env("QUARTERMASTER_USER", "admin").env("QUARTERMASTER_PASSWORD_FILE", home.path().join("password"));
+        let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        listener.stop().await;
+    }
+
+    /// Corrects the day with these options.
+    async fn adjust(&self, options: &str) {
+        self.run(&format!("quartermaster usage adjust --day 2026-11-22 {options} --reason TEXT")).await;
+    }
+
+    /// Runs the statement's commands that accept an entry, or else those that repair it.
+    async fn run_printed(&self, accepts: bool) {
         let statement = self.statement().await;
         let steps = statement["tasks"].as_array().unwrap().iter().flat_map(|task| task["steps"].as_array().unwrap());
-        let command =
-            steps.filter_map(|step| step["command"].as_str()).find(|command| command.contains(option)).unwrap();
-        let value = |option| command.split(' ').skip_while(|word| *word != option).nth(1).unwrap();
-        let (day, bytes) = (value("--day"), value("--set").trim_suffix("B").parse::<u64>().unwrap());
-        self.correct(
-            json!({"slaves": [value("--slave")], "from": day, "to": day, "pool": value("--pool"), "set_bytes": bytes}),
-        )
-        .await;
+        let commands = steps.filter_map(|step| step["command"].as_str()).filter(|line| line.contains("usage adjust"));
+        for line in commands.filter(|line| line.contains("--add 0B") == accepts) {
+            self.run(line).await;
+        }
+        assert!(!self.statement().await["entries"].to_string().contains("refused"), "{statement}");
     }
 
     async fn correct(&self, mut request: Value) {
@@ -113,25 +139,25 @@ async fn random_remedies_and_undos_give_the_bill_of_the_ledger() {
                     forms
                         .finish(&form, &[("day", "2026-11-22"), ("pool", pool), ("set_bytes", &format!("{bytes}B"))])
                         .await;
-                    commands.correct(json!({"pool": pool, "set_bytes": bytes})).await;
+                    commands.adjust(&format!("--slave web-1 --pool {pool} --set {bytes}B")).await;
                     (billed[part], is_set[part]) = (bytes, true);
                 }
                 1 => {
                     let typed = [("from", "2026-11-22"), ("to", "2026-11-22"), ("pool", pool), ("move_to", "other")];
                     forms.finish(&forms.open(slave, &["move-usage"]).await, &typed).await;
-                    commands.correct(json!({"pool": pool, "move_to": "other"})).await;
+                    commands.adjust(&format!("--slave web-1 --pool {pool} --move-to other")).await;
                     is_moved[part] = true;
                 }
                 2 if is_moved[part] => {
                     let row = ["undo-move", "pool=other", &format!("bytes={}", billed[part])];
                     forms.finish(&forms.open(&statement, &row).await, &[]).await;
-                    commands.correct(json!({"pool": pool, "move_to": pool})).await;
+                    commands.adjust(&format!("--slave web-1 --pool {pool} --move-to {pool}")).await;
                     is_moved[part] = false;
                 }
                 3 if is_set[part] => {
                     let form = forms.open(&statement, &["undo-correction", &format!("pool={pool}")]).await;
                     forms.finish(&form, &[]).await.is(200, "does not return");
-                    commands.correct(json!({"pool": pool, "undo": true})).await;
+                    commands.adjust(&format!("--slave web-1 --pool {pool} --undo")).await;
                     (billed[part], is_set[part], is_moved[part]) = (REPORTED[part], false, false);
                 }
                 _ => {
@@ -140,7 +166,7 @@ async fn random_remedies_and_undos_give_the_bill_of_the_ledger() {
                         desk.refuse(10 + step, bytes).await;
                     }
                     forms.finish(&forms.open(&statement, &["add-refused-usage"]).await, &[]).await;
-                    commands.run_printed("--set").await;
+                    commands.run_printed(false).await;
                     (billed[1], is_set[1]) = (billed[1] + bytes, true);
                 }
             }
@@ -150,6 +176,50 @@ async fn random_remedies_and_undos_give_the_bill_of_the_ledger() {
                 *ledger.entry(if is_moved[part] { "other" } else { POOLS[part] }.to_owned()).or_default() +=
                     billed[part];
             }
+            assert_eq!(
+                [forms.bills().await, commands.bills().await],
+                [ledger.clone(), ledger],
+                "seed {seed}, step {step}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn so_do_those_of_a_day_whose_slaves_are_no_longer_kept() {
+    let statement = format!("/ui/statement?{DAY}");
+    for seed in 0..2 {
+        let (mut random, forms, commands) = (fastrand::Rng::with_seed(seed), desk().await, desk().await);
+        for (day, desk) in (6..=42).flat_map(|day| [(day, &forms), (day, &commands)]) {
+            desk.cluster.in_memory.set_time(stamp(BEGIN + day * DAY_MS));
+            desk.api("POST", "usage", json!({"slave": "web-1", "epoch": "new", "sequence": day, "rows": []})).await;
+        }
+        let mut forms = forms;
+        forms.sign_in("admin").await;
+
+        let mut added = 0;
+        for step in 0..10 {
+            // An amount often repeats, because the second one must count too.
+            let (choice, bytes) = (random.u8(0..4), random.u64(1..3) * GB);
+            if choice == 0 && added > 0 {
+                forms.finish(&forms.open(&statement, &["undo-adjustment"]).await, &[]).await;
+                commands.adjust("--pool shop --undo").await;
+                added = 0;
+            } else {
+                for desk in [&forms, &commands] {
+                    desk.refuse(10 + step, bytes).await;
+                }
+                commands.run_printed(choice == 1).await;
+                if choice == 1 {
+                    let preview = forms.send(&forms.open(&statement, &["accept-loss"]).await, &[REASON]).await;
+                    forms.send(&preview, &[]).await.is(303, "");
+                } else {
+                    forms.finish(&forms.open(&statement, &["adjust-pool"]).await, &[]).await;
+                    added += bytes;
+                }
+            }
+
+            let ledger = BTreeMap::from([("web".to_owned(), REPORTED[0]), ("shop".to_owned(), REPORTED[1] + added)]);
             assert_eq!(
                 [forms.bills().await, commands.bills().await],
                 [ledger.clone(), ledger],
