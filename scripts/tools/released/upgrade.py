@@ -241,6 +241,9 @@ class Upgrade:
         killed.spawn()
         wait_until("the upgrade is finalized", lambda: run(*command), FINALIZE_SECONDS, interval=0.5, ignore=(Problem,))
         killed.wait_until_ready()
+        records = killed.request("GET", "journal?kind=adopt_rules&actor=admin").json()["records"]
+        if not records:
+            raise Problem("the journal does not say who has finalized the upgrade")
         say(f"finalized while the {victim} {killed.name} was killed and restarted")
 
     def refuse(self, node: Member) -> None:

@@ -18,10 +18,10 @@ use super::transcripts::{Player, cluster_for, every_write, is_for_route};
 const WITHOUT_RECORD: &[(&str, &str)] = &[
     ("/_reload", "Splunk reloads its files here, and we have none"),
     ("/licenser/local", "Splunk sets its manager here, and we only accept ourselves"),
-    ("/api/v1/cluster/time", "submits as the caller, but only if the clocks of real nodes disagree"),
-    ("/api/v1/cluster/upgrade", "submits as the caller, but only once real nodes have told their versions"),
-    ("/api/v1/login/oidc", "submits as the caller, but only with a provider"),
-    ("/api/v1/oidc/move", "the same"),
+    ("/api/v1/cluster/time", "needs real clocks; processes::cluster::clocks checks its record"),
+    ("/api/v1/cluster/upgrade", "needs real nodes; the tool released.upgrade checks its record"),
+    ("/api/v1/login/oidc", "needs a provider; processes::oidc::jobs checks its record"),
+    ("/api/v1/oidc/move", "needs a provider; processes::oidc::people checks its record"),
     ("/api/v1/users/{name}/identity", "the same"),
 ];
 

@@ -259,6 +259,7 @@ fn a_local_account_becomes_a_persons_who_saves_a_login() {
     cluster.run("user create jane --role viewer --no-password").succeeds();
     shows(&office.sign_in(&json!({}), &json!({})), 403, "attach your subject");
     cluster.run("user attach jane --provider corp --subject 7").succeeds();
+    assert_eq!(cluster.get(0, "/api/v1/journal?kind=attach_identity")["records"][0]["actor"], "admin");
     let response = office.sign_in(&json!({}), &json!({}));
     let login = cookie(&response, "__Host-qm").and_then(|line| line.split(['=', ';']).nth(1)).unwrap();
     assert!(cluster.get(0, "/api/v1/users/jane")["vouched"].is_string());
@@ -300,6 +301,7 @@ fn people_keep_their_accounts_when_the_issuer_changes() {
     shows(&office.sign_in(&json!({}), &json!({})), 403, "belongs to another account");
 
     office.cluster.run(&format!("oidc move --from-issuer {old} --provider corp")).succeeds();
+    assert_eq!(office.cluster.get(0, "/api/v1/journal?kind=move_people")["records"][0]["actor"], "admin");
     assert!(cookie(&office.sign_in(&json!({}), &json!({})), "__Host-qm").is_some());
 }
 
