@@ -109,6 +109,18 @@ fn tampering_proxy(node: SocketAddr, change: impl Fn(Value) -> Value + Send + 's
 }
 
 #[test]
+fn under_a_scheduler_the_client_is_named_after_its_job_and_keeps_a_random_id() {
+    let cluster = customer(1);
+    license(&cluster, &json!({}));
+    let mut jobs = [(); 2].map(|()| solver(&cluster).env("SLURM_JOB_ID", "17").stdin(Stdio::piped()).spawn());
+    jobs.iter_mut().for_each(|job| assert_eq!(job.read_line(), "solving with a GPU"));
+
+    let seats = cluster.get(0, "/api/v1/sessions");
+    let [first, second] = [0, 1].map(|index| seats["items"][index]["client"].as_str().expect("a name"));
+    assert!(first.contains(" job 17 (solver)") && second.contains(" job 17 (solver)") && first != second, "{seats}");
+}
+
+#[test]
 fn the_example_runs_only_with_a_license_signed_by_its_vendor() {
     require!(Faketime);
 
