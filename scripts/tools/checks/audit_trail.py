@@ -24,7 +24,7 @@ from testkit.checks import Pending, expect, expect_equal, say, wait_until
 from testkit.cluster import LARGE_LICENSE, Cluster, Member
 from testkit.legacy import local
 from testkit.node import current_binary
-from testkit.process import Daemon, environment, run
+from testkit.process import Daemon, environment, peak_megabytes, run
 from testkit.tool import run_main, temp_dir
 
 PAGE = "guides/audit.md"
@@ -175,13 +175,15 @@ def export(cluster: Cluster[Member], records: int) -> None:
             node.command("bench", "report", *load, "--run", next(cluster.sequences))
 
         command = [cluster.binary, "journal", "tail", "--from", "2020-01-01", "--before", size + 1, "-o", "json", *login]
-        started = time.monotonic()
+        started, lines, peak = time.monotonic(), 0, 0
         with subprocess.Popen([*map(str, command)], env=environment(), stdout=subprocess.PIPE) as process:
-            lines = sum(1 for _ in process.stdout or ())
-            usage = os.wait4(process.pid, 0)[2]
+            for lines, _ in enumerate(process.stdout or (), 1):
+                # The command is still running then, because its remaining lines do not fit into the pipe.
+                if lines == size - 500:
+                    peak = peak_megabytes(process.pid)
         seconds = time.monotonic() - started
         expect_equal(lines, size, "the exported records")
-        print(f"{size:10} {seconds:8.2f} {seconds / size * 1e6:8.1f} {usage.ru_maxrss / 1024:10.1f}", flush=True)
+        print(f"{size:10} {seconds:8.2f} {seconds / size * 1e6:8.1f} {peak:10}", flush=True)
 
 
 def main() -> None:

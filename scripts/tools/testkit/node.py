@@ -9,7 +9,7 @@ from pathlib import Path
 from testkit.checks import TIMEOUT_SECONDS, Pending, Problem, wait_until
 from testkit.clock import Clock
 from testkit.legacy import local
-from testkit.process import Daemon, run
+from testkit.process import Daemon, peak_megabytes, run
 from testkit.web import NoResponse, request
 
 # These flags keep a busy machine from causing elections that the test did not ask for.
@@ -110,8 +110,7 @@ class Node:
 
     def peak_megabytes(self) -> int:
         assert self.daemon
-        status = Path(f"/proc/{self.daemon.process.pid}/status").read_text(encoding="utf-8")
-        return int(status.split("VmHWM:")[1].split()[0]) >> 10
+        return peak_megabytes(self.daemon.process.pid)
 
     def stop(self) -> int:
         """Stops the node and returns its exit code, or 0 if it was not running."""

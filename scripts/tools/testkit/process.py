@@ -125,5 +125,11 @@ class Daemon:
         return self.process.wait()
 
 
+def peak_megabytes(pid: int) -> int:
+    """Returns the most resident memory that a running process has had."""
+    status = Path(f"/proc/{pid}/status").read_text(encoding="utf-8")
+    return int(status.split("VmHWM:")[1].split()[0]) >> 10
+
+
 def tail(file: Path, lines: int) -> str:
     return "\n".join(file.read_text(encoding="utf-8", errors="replace").splitlines()[-lines:])
