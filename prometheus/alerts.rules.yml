@@ -911,6 +911,7 @@ groups:
             | `quartermaster_http_connections` is over half of the limit in the log's `process limits` line | give each client the addresses of all nodes. Raise the limit on open files and `connections` |
             | most clients share the address of a proxy or NAT gateway | raise `connections_per_address` |
             | connections arrive faster than the CPU can serve them | add cores, or raise the cluster's report interval |
+            | many clients send [large requests](capacity.md#large-requests) at once, or do not read their streams | spread them over time and over the nodes |
             | many agents with their own passwords return after a restart | wait, because each node checks each password only once |
       # These routes use long polling to wait for the next record or for a seat.
       - alert: ApiSlow

@@ -6,21 +6,22 @@ use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use hyper::header::CONTENT_ENCODING;
 
-use super::error::BadRequest;
-use super::request::{Body, Head, in_utf8};
+use super::body::{Body, in_utf8};
+use super::error::{ApiError, BadRequest};
+use super::request::Head;
 
 impl Body {
     /// Like [`Body::read`], but also accepts gzip. `limit` applies to both the compressed and the decompressed size.
     ///
     /// # Errors
     /// Fails if the body is too large, too slow, incomplete, not valid gzip, or in an unsupported encoding.
-    pub async fn read_unpacked(&mut self, head: &Head, limit: usize) -> Result<Bytes, BadRequest> {
+    pub async fn read_unpacked(&mut self, head: &Head, limit: usize) -> Result<Bytes, ApiError> {
         let encoding = head.header(CONTENT_ENCODING).unwrap_or_default();
         if !["gzip", "x-gzip"].iter().any(|gzip| encoding.eq_ignore_ascii_case(gzip)) {
             return self.read(head, limit).await;
         }
-        let packed = self.read_as_sent(limit).await?;
-        if packed.is_empty() { Ok(packed) } else { unpack(&packed, limit).map(|body| in_utf8(body.into())) }
+        let packed = self.read_as_sent(head, limit).await?;
+        if packed.is_empty() { Ok(packed) } else { Ok(in_utf8(unpack(&packed, limit)?.into())) }
     }
 }
 

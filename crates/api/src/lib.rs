@@ -8,8 +8,10 @@
 //! only to a copy of the state. The other terms are defined in [`quartermaster_core::domain`],
 //! [`quartermaster_core::projection`], [`quartermaster_replica`] and [`quartermaster_presentation`].
 
+pub mod allowance;
 pub mod auth;
 pub mod backup;
+pub mod body;
 pub mod borrow_proof;
 mod checkout_metrics;
 mod condition;
@@ -46,6 +48,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use allowance::Allowance;
+use body::Body;
 use error::{ApiError, BadRequest};
 use offload::Offload;
 pub use pipeline::consistency;
@@ -54,7 +58,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_replica::{Page, Replica, Unavailable, View, metrics};
 use quartermaster_system::identity::CurrentSigner;
 use rejected_writes::RejectedWrites;
-use request::{Body, Head, Request};
+use request::{Head, Request};
 use request_metrics::RequestMetrics;
 use response::Response;
 use router::{Handler, PathParams, Route, Router, Template};
@@ -116,6 +120,7 @@ pub struct Context {
     /// Counts the requests that are admitted while nearly all connections are in use, so that one user cannot take all
     /// the remaining ones.
     pub last_reserve: shedding::LastReserve,
+    pub allowance: Allowance,
     pub nuix_renewals: nuix::Renewals,
     /// Cancelled when the node stops. This ends the requests that wait, so that they do not delay it.
     pub stopping: CancellationToken,
@@ -138,6 +143,7 @@ impl Context {
             signer: None,
             audit_scan_lock: Arc::default(),
             last_reserve: shedding::LastReserve::default(),
+            allowance: Allowance::default(),
             nuix_renewals: nuix::Renewals::default(),
             stopping: CancellationToken::new(),
         }

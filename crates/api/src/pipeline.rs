@@ -19,9 +19,11 @@ use quartermaster_replica::{Consistency, View, metrics};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use super::allowance::Share;
+use super::body::Body;
 use super::discovery::Disclosure;
 use super::error::{ApiError, BadRequest};
-use super::request::{Body, Head, Request};
+use super::request::{Head, Request};
 use super::response::Response;
 use super::router::{Effort, MAX_QUICK_ROWS, PathParams, Route};
 use super::shedding::{self, USAGE_RETRY_SECONDS, Work};
@@ -31,10 +33,10 @@ use crate::auth::{AuthError, Caller, Credentials, PasswordQueue};
 /// Maximum body size (about 20 reports) for a quick request to always run on the thread that received it. That thread
 /// may also run the replica, where a few batches of 1,000 reports could delay heartbeats long enough to cause an
 /// election.
-const MAX_QUICK_BYTES: u64 = 4 << 10;
+const MAX_QUICK_BYTES: usize = 4 << 10;
 /// Maximum body size of a request that runs on the receiving thread if a permit is available. This is about 200
 /// reports, or 0.3 ms of work.
-const MAX_MEDIUM_BYTES: u64 = 32 << 10;
+const MAX_MEDIUM_BYTES: usize = 32 << 10;
 /// Maximum size of a quick request's query, because the vendors' filters and patterns apply to each field of a response.
 const MAX_QUICK_QUERY_BYTES: usize = 512;
 
@@ -240,6 +242,14 @@ async fn authenticate_and_handle<D: Dialect>(
         && let Err(refusal) = fair_use::check_journal(&call.view().state, &caller.actor.user)
     {
         return (Err(refusal.into()), call.body);
+    }
+
+    if let Some(caller) = &call.caller
+        && !call.body.is_small(&call.head)
+    {
+        // A route for reports is long only for its streams, which have their own shares.
+        let is_lasting = D::is_long(&call.head) || (route.is_long && !shedding::is_for_agents(route));
+        call.body.pay_with(Share::new(&call.cx, &caller.actor.user, is_lasting));
     }
 
     let result = match shedding::admit(&call) {

@@ -1,30 +1,22 @@
-//! A dialect-independent HTTP request: the decoded head, and a body that is read within size and time limits.
+//! A dialect-independent HTTP request, and the decoding of its head.
 
-use std::fmt;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use futures_util::{FutureExt as _, Stream, StreamExt as _};
-use hyper::header::{AsHeaderName, CONTENT_ENCODING, CONTENT_LENGTH, HeaderName, HeaderValue};
+use hyper::header::{AsHeaderName, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Method};
 use memchr::memchr2;
-use quartermaster_types::text;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
+use super::body::Body;
 use super::error::BadRequest;
 use super::pipeline::REQUEST_ID;
-use super::response::BodyStream;
 use super::shedding::Load;
 use super::submit::Preview;
 use crate::auth::Credentials;
 
-/// Maximum number of bytes that [`Body::drain`] discards.
-const MAX_DRAIN_BYTES: usize = 4 << 20;
-/// Maximum time that [`Body::drain`] takes.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The conventional request id header, as set by proxies.
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Maximum length of a client's request id. A longer id is replaced with a generated one.
@@ -239,150 +231,8 @@ fn percent_decode(text: &str, plus_is_space: bool) -> Option<String> {
     percent_encoding::percent_decode_str(text).decode_utf8().ok().map(Into::into)
 }
 
-/// A request body that is read from the connection on demand.
-pub struct Body(Option<PendingChunks>);
-
-/// The unread part of a body.
-struct PendingChunks {
-    chunks: BodyStream,
-    deadline: Instant,
-}
-
-impl fmt::Debug for Body {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Body")
-    }
-}
-
-impl From<Bytes> for Body {
-    fn from(bytes: Bytes) -> Body {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        Body::new(futures_util::stream::once(async move { Ok(bytes) }), deadline)
-    }
-}
-
-impl Body {
-    /// Creates a body whose chunks must all arrive by `deadline`.
-    pub fn new(chunks: impl Stream<Item = std::io::Result<Bytes>> + Send + Sync + 'static, deadline: Instant) -> Body {
-        Body(Some(PendingChunks { chunks: Box::pin(chunks), deadline }))
-    }
-
-    /// Creates an empty body.
-    #[must_use]
-    pub const fn empty() -> Body {
-        Body(None)
-    }
-
-    /// Takes the body, leaving an empty one in its place.
-    #[must_use]
-    pub fn take(&mut self) -> Body {
-        Body(self.0.take())
-    }
-
-    /// Returns true if the body is empty or its `Content-Length` is within the limit.
-    #[must_use]
-    pub fn is_short(&self, head: &Head, max: u64) -> bool {
-        let content_length = || head.header(CONTENT_LENGTH).and_then(|length| length.parse::<u64>().ok());
-        self.0.is_none() || content_length().is_some_and(|length| length <= max)
-    }
-
-    /// Sets a new deadline. Streaming handlers call this before each chunk.
-    pub fn set_deadline(&mut self, deadline: Instant) {
-        if let Some(unread) = &mut self.0 {
-            unread.deadline = deadline;
-        }
-    }
-
-    /// Returns the next chunk, or `None` at the end of the body.
-    ///
-    /// # Errors
-    /// Fails if the chunk does not arrive in time, or the connection is closed.
-    pub async fn next(&mut self) -> Result<Option<Bytes>, BadRequest> {
-        let Some(unread) = &mut self.0 else { return Ok(None) };
-        // A short body usually arrives with the head, so try without a timer first.
-        let next = match unread.chunks.next().now_or_never() {
-            Some(next) => Ok(next),
-            None => timeout_at(unread.deadline, unread.chunks.next()).await,
-        };
-
-        match next {
-            Err(_elapsed) => {
-                self.0 = None;
-                Err(BadRequest::TooSlow)
-            }
-            Ok(Some(Err(error))) => {
-                self.0 = None;
-                Err(BadRequest::CutOff { what: error.to_string() })
-            }
-            Ok(Some(Ok(chunk))) => Ok(Some(chunk)),
-            Ok(None) => {
-                self.0 = None;
-                Ok(None)
-            }
-        }
-    }
-
-    /// Reads the whole body, up to `limit` bytes. The limit is enforced while reading, regardless of `Content-Length`.
-    /// A byte-order mark is removed, and UTF-16 with such a mark is converted to UTF-8.
-    ///
-    /// # Errors
-    /// Fails if the body is too large, too slow, incomplete or compressed.
-    pub async fn read(&mut self, head: &Head, limit: usize) -> Result<Bytes, BadRequest> {
-        check_encoding(head)?;
-        self.read_as_sent(limit).await.map(in_utf8)
-    }
-
-    /// Like [`Body::read`], but returns the raw bytes without checking or converting their encoding.
-    pub(super) async fn read_as_sent(&mut self, limit: usize) -> Result<Bytes, BadRequest> {
-        let check_size =
-            |bytes: usize| if bytes > limit { Err(BadRequest::TooLarge { limit_bytes: limit }) } else { Ok(()) };
-        let Some(first) = self.next().await? else { return Ok(Bytes::new()) };
-        check_size(first.len())?;
-
-        // Most bodies are a single chunk, which is returned without copying.
-        let Some(second) = self.next().await? else { return Ok(first) };
-        let mut whole = BytesMut::from(first);
-        let mut next = Some(second);
-        while let Some(chunk) = next {
-            check_size(whole.len() + chunk.len())?;
-            whole.extend_from_slice(&chunk);
-            next = self.next().await?;
-        }
-        Ok(whole.freeze())
-    }
-
-    /// Discards the rest of the body, within limits, so that a client that is still sending receives the response
-    /// instead of a connection reset.
-    pub async fn drain(&mut self) {
-        self.set_deadline(Instant::now() + DRAIN_TIMEOUT);
-        let mut drained = 0;
-        while let Ok(Some(chunk)) = self.next().await {
-            drained += chunk.len();
-            if drained > MAX_DRAIN_BYTES {
-                return;
-            }
-        }
-    }
-}
-
 /// The message for a body that cannot be decoded as text.
 pub(crate) const NOT_TEXT: &str = "the body must be plain text in UTF-8";
-
-/// Removes a byte-order mark, converting UTF-16 to UTF-8.
-pub(super) fn in_utf8(body: Bytes) -> Bytes {
-    text::unmarked(&body).map_or(body, Bytes::from)
-}
-
-/// Rejects compressed bodies, because decompressing them would bypass the size limits.
-///
-/// # Errors
-/// Fails if the body is compressed.
-pub fn check_encoding(head: &Head) -> Result<(), BadRequest> {
-    match head.header(CONTENT_ENCODING) {
-        None | Some("identity" | "") => Ok(()),
-        Some(_) => Err(BadRequest::Compressed),
-    }
-}
 
 /// Maximum nesting depth of a JSON body.
 pub const MAX_DEPTH: usize = 64;
@@ -439,18 +289,6 @@ mod tests {
         for open in ["\"", "\"\\", "\"a\\\""] {
             assert!(check_depth(format!("{open}{deep}").as_bytes()).is_ok(), "a string without an end has no brackets");
         }
-    }
-
-    #[tokio::test]
-    async fn byte_order_marks_and_utf16_are_accepted() {
-        let raw = Raw { method: Method::POST, path: "/".into(), query: String::new(), headers: HeaderMap::new() };
-        let (head, _) = Head::of(raw, IpAddr::from([127, 0, 0, 1]), Instant::now());
-        let utf16: Vec<u8> = "\u{feff}{}".encode_utf16().flat_map(u16::to_le_bytes).collect();
-        for body in [b"{}".to_vec(), b"\xef\xbb\xbf{}".to_vec(), utf16] {
-            assert_eq!(Body::from(Bytes::from(body)).read(&head, 10).await.as_deref(), Ok(&b"{}"[..]));
-        }
-        let other = b"\xff\xfe{".to_vec();
-        assert_eq!(Body::from(Bytes::from(other.clone())).read(&head, 10).await.as_deref(), Ok(&other[..]));
     }
 
     #[test]

@@ -28,7 +28,7 @@ const MAX_REQUESTS_PER_SHARE: usize = 100;
 /// The delay for usage reports. Agents keep them on disk, so they lose nothing by waiting.
 pub(super) const USAGE_RETRY_SECONDS: u64 = 30;
 /// The delay for other requests, which fits several times into a client's default timeout.
-const RETRY_SECONDS: u64 = 3;
+pub(super) const RETRY_SECONDS: u64 = 3;
 /// Maximum number of report intervals that an agent is told to skip.
 const MAX_SKIPPED_INTERVALS: u64 = 2;
 

@@ -31,10 +31,12 @@ use hyper::header::CACHE_CONTROL;
 use manual::Site;
 pub use manual::{Manual, ManualEntry};
 use quartermaster_api::Context;
+use quartermaster_api::allowance::Share;
 use quartermaster_api::error::BadRequest;
 use quartermaster_api::request::{Head, Request};
 use quartermaster_api::request_metrics::Kind;
 use quartermaster_api::response::Response;
+use quartermaster_types::api::Identity;
 use session::Sessions;
 use tokio::time::Instant;
 use url::Url;
@@ -117,15 +119,35 @@ impl Console {
 
     async fn post(&self, request: &mut Request) -> Result<Response> {
         session::check_origin(&request.head, &self.cx.own_url())?;
+
+        // Only somebody who is signed in may send a large form.
+        let mut is_anonymous = false;
+        if !request.body.is_small(&request.head) {
+            match self.api(&request.head).get::<Identity>(Url::api("whoami")).await {
+                Ok(identity) => request.body.pay_with(Share::new(&self.cx, &identity.username, false)),
+                Err(problem) if problem.status.is_client_error() => is_anonymous = true,
+                Err(problem) => return Err(problem),
+            }
+        }
+
         let values = Values::read(request, self.cx.limits.body_bytes).await;
+        if is_anonymous && values.as_ref().is_err_and(|problem| problem.status == StatusCode::PAYLOAD_TOO_LARGE) {
+            let message = "your input was too large to keep without a session; sign in, and enter it again";
+            let problem = Problem::new(StatusCode::PAYLOAD_TOO_LARGE, message);
+            return Ok(session::sign_in_page(&self.cx, &request.head, Values::default(), Some(problem)));
+        }
         let values = values.or_else(|problem| forms::unread(&request.head, problem))?;
         self.admit(&request.head, Some(values)).await
     }
 
+    /// Returns an API client with the credential of a request's cookie.
+    fn api(&self, head: &Arc<Head>) -> Api {
+        Api { credential: self.sessions.credential(head), ..Api::new(Arc::clone(&self.cx), Arc::clone(head)) }
+    }
+
     /// Authenticates the request. A signed-out user gets the sign-in form at the same URL, and continues from there.
     async fn admit(&self, head: &Arc<Head>, posted: Option<Values>) -> Result<Response> {
-        let mut api = Api::new(Arc::clone(&self.cx), Arc::clone(head));
-        api.credential = self.sessions.credential(head);
+        let api = self.api(head);
         if posted.is_some() && head.path[1..] == ["sign-out"] {
             return Ok(self.sessions.sign_out(&api).await);
         }

@@ -3,6 +3,7 @@
 
 mod access;
 mod adjustments;
+mod allowance;
 mod attention;
 mod attention_histories;
 mod attention_levels;

@@ -32,7 +32,7 @@ pub enum Unavailable {
     #[error("this node is busy: too many requests are waiting here or at the leader")]
     Busy,
     /// The node's remaining capacity is reserved for more important requests; nothing was proposed.
-    #[error("this node is overloaded: too many clients are connected to it")]
+    #[error("this node is overloaded: it has too many connections or large requests")]
     Overloaded {
         /// The number of seconds after which the client should try again.
         retry_after_s: u64,

@@ -52,6 +52,8 @@ const MAX_DISCARDED_BYTES: u64 = 64 << 10;
 const PLAIN_HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of open streams on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 100;
+/// The receive window of an HTTP/2 stream, which is the most that the node buffers of a body that it does not read yet.
+const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// The idle timeout of an HTTP/2 connection, as a multiple of the request head timeout. On HTTP/1 the two timeouts are
 /// equal, because the wait for the next request counts toward the head timeout.
 const IDLE_FACTOR: u32 = 12;
@@ -287,6 +289,9 @@ fn protocol(slot: &ConnectionSlot) -> auto::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .max_header_list_size(u32::try_from(limits.head_bytes).unwrap_or(u32::MAX))
         .max_concurrent_streams(MAX_STREAMS)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        // With a smaller window, large requests that wait for room would block the small ones on their connection.
+        .initial_connection_window_size(MAX_STREAMS * STREAM_WINDOW_BYTES)
         .keep_alive_interval(limits.head)
         .keep_alive_timeout(limits.head);
     builder

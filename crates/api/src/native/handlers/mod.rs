@@ -24,8 +24,8 @@ use quartermaster_replica::Consistency;
 use serde::de::DeserializeOwned;
 
 use super::schema;
+use crate::body::check_encoding;
 use crate::error::{ApiError, BadRequest};
-use crate::request::check_encoding;
 use crate::response::Response;
 use crate::router::Result;
 use crate::{Call, consistency};

@@ -5,6 +5,9 @@
 //!
 //! A chunk ends at a number of lines, at the size of an ordinary request, or when the sender pauses, because it may be
 //! waiting for the results.
+//!
+//! The stream pays for a chunk from the node's [allowance](crate::allowance) before it submits it. The results keep their
+//! part of that share until the client has read them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +15,17 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::stream;
 use quartermaster_core::domain::slave::Report;
+use quartermaster_replica::Unavailable;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{submit, translate};
+use crate::allowance::{SMALL_BYTES, Share};
+use crate::body::{Body, COST_PER_BYTE, check_encoding};
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::{errors, schema};
-use crate::request::{Body, Head, check_encoding};
+use crate::request::Head;
 use crate::response::Response;
 
 /// Maximum number of reports in one write.
@@ -28,14 +34,18 @@ const MAX_CHUNK_REPORTS: usize = 1_000;
 const MAX_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum number of buffered result lines, for clients that send the whole stream before they read the response.
 const MAX_UNREAD_LINES: usize = 256_000;
+/// The memory that a line needs in addition to its text, first as a parsed report and then as a result.
+const LINE_BYTES: usize = 400;
+/// Maximum time to wait for room in the allowance.
+const MAX_WAIT: Duration = Duration::from_secs(2);
 
-/// Some lines of the response, and their share of [`MAX_UNREAD_LINES`].
-type ResultLines = (Bytes, OwnedSemaphorePermit);
+/// Some lines of the response, with their part of [`MAX_UNREAD_LINES`] and of the allowance.
+type ResultLines = (Bytes, OwnedSemaphorePermit, Share);
 
 /// Starts the response, and spawns a task that reads the stream and submits its reports in chunks.
 pub(in crate::native) fn start(call: &mut Call) -> Result {
     check_encoding(&call.head)?;
-    let body = call.body.take();
+    let mut body = call.body.take();
 
     let mut head = Head::clone(&call.head);
     // A stream becomes many writes, so one idempotency key cannot cover it. Reports are deduplicated individually
@@ -52,19 +62,36 @@ pub(in crate::native) fn start(call: &mut Call) -> Result {
         view: None,
     };
 
-    let next_ms = call.view().state.settings.report_interval_ms;
     #[expect(clippy::disallowed_methods, reason = "`room` bounds the channel by lines")]
     let (results, receiver) = mpsc::unbounded_channel::<ResultLines>();
-    let room = Arc::new(Semaphore::new(MAX_UNREAD_LINES));
+    let mut reports = ReportStream {
+        call: task_call,
+        results,
+        room: Arc::new(Semaphore::new(MAX_UNREAD_LINES)),
+        share: Share::new(&call.cx, &call.caller().actor.user, true),
+        buffer: BytesMut::new(),
+        line_number: 0,
+        chunk: Vec::new(),
+        chunk_bytes: 0,
+        next_ms: call.view().state.settings.report_interval_ms,
+    };
+
+    let limits = call.cx.limits.clone();
     tokio::spawn(async move {
-        let mut reports =
-            ReportStream { call: task_call, results, room, line_number: 0, chunk: Vec::new(), chunk_bytes: 0, next_ms };
-        let end = timeout(reports.call.cx.limits.stream, reports.run(body)).await;
-        reports.finish(end.unwrap_or(Err(BadRequest::TooSlow.into()))).await;
+        let deadline = Instant::now() + limits.stream;
+        let end = timeout_at(deadline, reports.run(&mut body)).await.unwrap_or(Err(BadRequest::TooSlow.into()));
+        let is_overloaded = matches!(end, Err(ApiError::Unavailable(Unavailable::Overloaded { .. })));
+        reports.finish(end).await;
+
+        // A client that reads only after it has sent everything would otherwise never get to its results.
+        if is_overloaded {
+            body.set_deadline(deadline);
+            body.discard(limits.stream_bytes).await;
+        }
     });
 
     let chunks = stream::unfold(receiver, |mut receiver| async move {
-        receiver.recv().await.map(|(text, _room)| (Ok(text), receiver))
+        receiver.recv().await.map(|(text, _room, _share)| (Ok(text), receiver))
     });
     Ok(Response::stream("application/x-ndjson", Box::pin(chunks)))
 }
@@ -85,6 +112,10 @@ struct ReportStream {
     call: Call,
     results: mpsc::UnboundedSender<ResultLines>,
     room: Arc<Semaphore>,
+    /// Pays for `buffer` and `chunk`.
+    share: Share,
+    /// The input that has not been parsed yet.
+    buffer: BytesMut,
     line_number: u64,
     /// The lines that have been parsed, but not yet submitted.
     chunk: Vec<Line>,
@@ -95,10 +126,9 @@ struct ReportStream {
 }
 
 impl ReportStream {
-    async fn run(&mut self, mut body: Body) -> Result<()> {
-        let mut buffer = BytesMut::new();
+    async fn run(&mut self, body: &mut Body) -> Result<()> {
         let mut total_bytes = 0;
-        while let Some(chunk) = self.read(&mut body).await? {
+        while let Some(chunk) = self.read(body).await? {
             // These are the byte-order marks of UTF-16.
             if total_bytes == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
                 return Err(bad_body("the stream must be UTF-8, not UTF-16"));
@@ -108,18 +138,19 @@ impl ReportStream {
                 return Err(BadRequest::TooLarge { limit_bytes: self.call.cx.limits.stream_bytes }.into());
             }
 
-            buffer.extend_from_slice(&chunk);
+            self.buffer.extend_from_slice(&chunk);
             if chunk.contains(&b'\n') {
-                self.split(&mut buffer).await?;
+                self.split().await?;
             }
-            if buffer.len() > self.call.cx.limits.body_bytes {
+            if self.buffer.len() > self.call.cx.limits.body_bytes {
                 return Err(BadRequest::TooLarge { limit_bytes: self.call.cx.limits.body_bytes }.into());
             }
+            self.pay().await?;
         }
 
         // The last line need not end with a newline.
-        buffer.extend_from_slice(b"\n");
-        self.split(&mut buffer).await?;
+        self.buffer.extend_from_slice(b"\n");
+        self.split().await?;
         self.flush().await
     }
 
@@ -139,9 +170,9 @@ impl ReportStream {
     }
 
     /// Removes all complete lines from `buffer` and parses them.
-    async fn split(&mut self, buffer: &mut BytesMut) -> Result<()> {
-        while let Some(end) = memchr::memchr(b'\n', buffer) {
-            let line = buffer.split_to(end + 1);
+    async fn split(&mut self) -> Result<()> {
+        while let Some(end) = memchr::memchr(b'\n', &self.buffer) {
+            let line = self.buffer.split_to(end + 1);
             let line = line.trim_ascii();
             self.line_number += 1;
             if line.is_empty() {
@@ -168,8 +199,17 @@ impl ReportStream {
         Ok(())
     }
 
+    /// Adapts the share to the input that the stream holds. That is free while it is small, together with the unread results.
+    async fn pay(&mut self) -> Result<()> {
+        let input = (self.buffer.len() + self.chunk_bytes) * COST_PER_BYTE + self.chunk.len() * LINE_BYTES;
+        let unread = (MAX_UNREAD_LINES - self.room.available_permits()) * LINE_BYTES;
+        let bytes = if input + unread > SMALL_BYTES { input } else { 0 };
+        self.share.resize(bytes, &self.call.head, Instant::now() + MAX_WAIT).await
+    }
+
     /// Submits the parsed lines and sends their results.
     async fn flush(&mut self) -> Result<()> {
+        self.pay().await?;
         let chunk = std::mem::take(&mut self.chunk);
         let lines = chunk.len();
         self.chunk_bytes = 0;
@@ -199,26 +239,33 @@ impl ReportStream {
 
         self.next_ms = self.next_ms.min(next_ms.unwrap_or(u64::MAX));
         self.send(text, lines).await;
-        Ok(())
+        self.pay().await
     }
 
-    async fn send(&self, text: Vec<u8>, lines: usize) {
+    async fn send(&mut self, mut text: Vec<u8>, lines: usize) {
+        text.shrink_to_fit();
+        let share = self.share.split(text.len());
         let room = Arc::clone(&self.room).acquire_many_owned(lines as u32).await.expect("it is never closed");
-        if self.results.send((text.into(), room)).is_err() {
+        if self.results.send((text.into(), room, share)).is_err() {
             tracing::debug!(request = self.call.head.id_text(), "the client disconnected during a usage stream");
         }
     }
 
     /// Sends the final line: the delay until the next report, or the error that ended the stream. The status code has
     /// already been sent, so this is the only way to report an error.
-    async fn finish(&self, end: Result<()>) {
+    async fn finish(mut self, end: Result<()>) {
         let last = match end {
             Ok(()) => serde_json::json!({"next_report_in_ms": self.next_ms}),
             Err(error) => {
                 let may_have_been_applied = matches!(&error, ApiError::Unavailable(error) if !error.surely_not_done());
                 let message = errors::message(&self.call.head, &error);
+                let mut numbers = serde_json::json!({"line": self.line_number});
+                let mut code = "stream_ended";
+                if let ApiError::Unavailable(Unavailable::Overloaded { retry_after_s }) = error {
+                    (code, numbers["retry_after_s"]) = ("overloaded", retry_after_s.into());
+                }
                 serde_json::json!({"error": {
-                    "code": "stream_ended", "message": message, "numbers": {"line": self.line_number},
+                    "code": code, "message": message, "numbers": numbers,
                     "hint": "resend the reports that have no result line; none will be counted twice",
                     "done": if may_have_been_applied { "unknown" } else { "no" },
                 }})
