@@ -58,6 +58,24 @@ fn names_of_records_that_are_applied_together_are_kept_apart() {
     }
 }
 
+#[test]
+fn hosts_without_room_are_summed_up_also_beside_one_that_is_named_like_the_sum() {
+    for position in [None, Some(0), Some(2_050)] {
+        let mut reports = reports_by_host(&Vec::from_iter((0..2_100).map(|host| (host, 1))), 1);
+        if let Some(position) = position {
+            reports[position].rows[0].host = "(other)".into();
+        }
+        let mut world = World::licensed(1 << 40);
+        world.run(world.admin(), report_usage(reports));
+
+        let mut history = UsageHistory::default();
+        history.fold(&Vec::from_iter(world.journal.iter().map(|stored| Record::decode(&stored.bytes).unwrap())));
+        let by_host = history.on(world.ledger.state.calendar.today, Dimension::Host);
+        let expected = if position == Some(0) { (2_000, 101) } else { (2_001, 100) };
+        assert_eq!((by_host.len(), by_host["(other)"]), expected, "{position:?}");
+    }
+}
+
 /// A report that closes a gap is recorded as a list of events instead of a batch. Its bytes must still be in the history
 /// at once, and not only after a restart.
 #[test]

@@ -247,7 +247,7 @@ impl UsageHistory {
         for (day, dimension) in keys {
             let names = self.days.remove(&(day, dimension)).unwrap_or_default();
             let sums = self.days.entry((wrong.right_date(day), dimension)).or_default();
-            names.iter().for_each(|(name, bytes)| add(sums, name, *bytes));
+            add(sums, names.iter().map(|(name, bytes)| (name, *bytes)));
         }
         self.slaves.forget_from(wrong.right_date(wrong.from));
     }
@@ -294,7 +294,7 @@ impl UsageHistory {
                         self.pools.add_late(day, pool, counted_report.report.slave, &row.sourcetype, row.bytes);
                     }
                     for dimension in Dimension::ALL {
-                        add(self.days.entry((day, dimension)).or_default(), &dimension.value(row), row.bytes);
+                        add(self.days.entry((day, dimension)).or_default(), [(dimension.value(row).text(), row.bytes)]);
                     }
                 }
             }
@@ -311,9 +311,7 @@ impl UsageHistory {
         }
 
         for (names, sums) in self.open.iter_mut().zip(&mut sums.dimensions) {
-            for (name, bytes) in sums.names.drain(..) {
-                add(names, &name, bytes);
-            }
+            add(names, sums.names.drain(..));
         }
     }
 }
@@ -411,13 +409,22 @@ impl NameSums {
     }
 }
 
-/// Adds bytes to a name, or to [`OTHER`] if the name is new and the day has no room for it.
-fn add(names: &mut Map<Name, u64>, name: &str, bytes: u64) {
-    if let Some(sum) = names.get_mut(name) {
-        *sum = sum.saturating_add(bytes);
-    } else if names.len() < MAX_NAMES_PER_DAY {
-        names.insert(name.into(), bytes);
-    } else {
+/// Adds bytes to each name, or to [`OTHER`] if the name is new and the day has no room for it.
+fn add(names: &mut Map<Name, u64>, additions: impl IntoIterator<Item = (impl AsRef<str>, u64)>) {
+    // On a large site, most hosts have no room, so their sum is added only once.
+    let mut rest = None;
+    for (name, bytes) in additions {
+        let name = name.as_ref();
+        if let Some(sum) = names.get_mut(name) {
+            *sum = sum.saturating_add(bytes);
+        } else if names.len() < MAX_NAMES_PER_DAY {
+            names.insert(name.into(), bytes);
+        } else {
+            rest = Some(bytes.saturating_add(rest.unwrap_or(0)));
+        }
+    }
+
+    if let Some(bytes) = rest {
         let sum = names.entry(OTHER.into()).or_default();
         *sum = sum.saturating_add(bytes);
     }
