@@ -22,6 +22,7 @@ use super::license::stack::{DayCounter, POOLABLE_GROUP, group_of_stack};
 use super::name::{Map, Name, Set, SlaveId, check_name, check_new_name, check_range, check_text, shortened};
 use super::refusal::Refusal;
 use super::slave::pattern::{self, Patterns};
+use super::slave::table::SlaveKey;
 use super::state::State;
 use super::time::{Day, Moment};
 use super::usage::placement;
@@ -83,7 +84,7 @@ pub struct Pools {
     /// The next pool's number.
     pub next: PoolUid,
     /// Maps each listed slave or pattern to the pools that list it.
-    pub by_slave: Map<SlaveId, Set<Name>>,
+    pub by_slave: Map<SlaveKey, Set<Name>>,
     /// Maps each stack to its catch-all pool.
     pub catch_all: Map<Name, Name>,
     /// The days on which pools were deleted, since rules version 7. A deleted pool's history stays for as long as the
@@ -376,8 +377,8 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
 /// that list a GUID that is written the same way.
 fn listings<'a>(state: &'a State, member: &SlaveId) -> impl Iterator<Item = (&'a SlaveId, &'a Name)> + use<'a> {
     let names = std::iter::once(member.clone()).chain(pattern::literal_of(member));
-    let found = names.filter_map(|name| state.pools.by_slave.get_key_value(&name));
-    found.flat_map(|(listed, pools)| pools.iter().map(move |pool| (listed, pool)))
+    let found = names.filter_map(|name| state.pools.by_slave.get_key_value(name.as_str()));
+    found.flat_map(|(listed, pools)| pools.iter().map(move |pool| (listed.id(), pool)))
 }
 
 /// Returns true if a pool lists a stored name, or if it matches a slave that has reported. `*` cannot be moved.
@@ -390,7 +391,7 @@ fn is_movable(state: &State, member: &SlaveId) -> bool {
         return !prefix.is_empty() && (has_reported || listings(state, member).next().is_some());
     }
 
-    state.slaves.contains_key(member) || state.pools.by_slave.contains_key(member)
+    state.slaves.contains_key(member) || state.pools.by_slave.contains_key(member.as_str())
 }
 
 /// Deletes a pool; its usage stays in the totals of the days.
@@ -459,7 +460,8 @@ fn check_size(state: &State, members: &Members) -> Result<(), Refusal> {
     if members.named.len() > MAX_NAMED_SLAVES {
         return Err(Refusal::TooMany { what: Word::SLAVES_NAMED_BY_POOL, limit: MAX_NAMED_SLAVES as u64 });
     }
-    let is_new = |member: &&SlaveId| pattern::prefix(member).is_some() && !state.pools.by_slave.contains_key(*member);
+    let is_new =
+        |member: &&SlaveId| pattern::prefix(member).is_some() && !state.pools.by_slave.contains_key(member.as_str());
     if state.pools.patterns.len() + members.named.iter().filter(is_new).count() > MAX_PATTERNS {
         return Err(Refusal::TooMany { what: Word::SLAVE_PATTERNS, limit: MAX_PATTERNS as u64 });
     }
@@ -551,17 +553,17 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
 /// Updates the indexes from slaves to pools after a pool's members changed.
 fn update_indexes(state: &mut State, name: &Name, stack: &Name, before: &Members, after: &Members) {
     for slave in before.named.iter().filter(|slave| !after.named.contains(*slave)) {
-        if let Some(pools) = state.pools.by_slave.get_mut(slave) {
+        if let Some(pools) = state.pools.by_slave.get_mut(slave.as_str()) {
             pools.remove(name);
             if pools.is_empty() {
-                state.pools.by_slave.remove(slave);
+                state.pools.by_slave.remove(slave.as_str());
             }
         }
-        state.pools.patterns.set(slave, state.pools.by_slave.get(slave));
+        state.pools.patterns.set(slave, state.pools.by_slave.get(slave.as_str()));
     }
     for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
-        state.pools.by_slave.entry(slave.clone()).or_default().insert(name.clone());
-        state.pools.patterns.set(slave, state.pools.by_slave.get(slave));
+        state.pools.by_slave.entry(slave.clone().into()).or_default().insert(name.clone());
+        state.pools.patterns.set(slave, state.pools.by_slave.get(slave.as_str()));
     }
 
     if before.all && !after.all {

@@ -59,36 +59,24 @@ impl From<SlaveKey> for SlaveId {
     }
 }
 
-/// A borrowed GUID, for lookups.
-struct LookupKey<'a> {
-    head: u64,
-    id: &'a str,
-}
-
 /// Returns the first bytes as one number; a shorter GUID is padded with zeros. Different numbers are ordered like
 /// their GUIDs.
+#[inline]
 fn head(id: &str) -> u64 {
-    let mut head = [0; HEAD];
-    let length = id.len().min(HEAD);
-    head[..length].copy_from_slice(&id.as_bytes()[..length]);
-    u64::from_be_bytes(head)
+    let padded = || std::array::from_fn(|index| id.as_bytes().get(index).copied().unwrap_or(0));
+    u64::from_be_bytes(id.as_bytes().first_chunk::<HEAD>().copied().unwrap_or_else(padded))
 }
 
-impl LookupKey<'_> {
-    fn new(id: &str) -> LookupKey<'_> {
-        LookupKey { head: head(id), id }
-    }
-}
-
-impl Equivalent<SlaveKey> for LookupKey<'_> {
+impl Equivalent<SlaveKey> for str {
     fn equivalent(&self, key: &SlaveKey) -> bool {
-        self.head == key.head && *self.id == *key.id
+        *self == *key.id
     }
 }
 
-impl Comparable<SlaveKey> for LookupKey<'_> {
+impl Comparable<SlaveKey> for str {
+    #[inline]
     fn compare(&self, key: &SlaveKey) -> Ordering {
-        self.head.cmp(&key.head).then_with(|| self.id.cmp(&key.id))
+        head(self).cmp(&key.head).then_with(|| self.cmp(&key.id))
     }
 }
 
@@ -158,7 +146,7 @@ impl Slaves {
 
     fn find_slot(&self, id: &str) -> Slot {
         let cached = self.lookup_cache.get(id).find(|number| self.get_if(*number, id).is_some());
-        let number = cached.or_else(|| self.index.get(&LookupKey::new(id)).copied());
+        let number = cached.or_else(|| self.index.get(id).copied());
         Slot { number, cached: cached.is_some() }
     }
 
@@ -281,7 +269,7 @@ impl Slaves {
 
     /// Removes a slave.
     pub fn remove(&mut self, id: &str) -> Option<Arc<Slave>> {
-        let number = self.index.remove(&LookupKey::new(id))?;
+        let number = self.index.remove(id)?;
         self.free_slots.insert(number);
         if let Some(host) = host_of(id) {
             self.teams.remove(&(host.into(), id.into()));
@@ -305,8 +293,7 @@ impl Slaves {
 
     /// Returns the slaves between two GUIDs, in order.
     pub fn range<'a>(&'a self, from: Bound<&str>, to: Bound<&str>) -> impl Iterator<Item = &'a Arc<Slave>> + use<'a> {
-        let bounds = (from.map(LookupKey::new), to.map(LookupKey::new));
-        self.index.range::<_, LookupKey<'_>>(bounds).map(|(_, number)| self.at(*number))
+        self.index.range::<_, str>((from, to)).map(|(_, number)| self.at(*number))
     }
 
     /// Returns the slaves that are named `TEAM@HOST` with this host, ordered by GUID.

@@ -232,8 +232,8 @@ fn listed_by<'a>(state: &'a State, is_relevant: impl Fn(&Pool) -> bool + 'a) -> 
 
     move |id| {
         // Skip all smaller keys, and then take the entry of this GUID.
-        while cursor.next_if(|(listed, _)| *listed < id).is_some() {}
-        let Some((_, pools)) = cursor.next_if(|(listed, _)| *listed == id) else { return false };
+        while cursor.next_if(|(listed, _)| listed.id() < id).is_some() {}
+        let Some((_, pools)) = cursor.next_if(|(listed, _)| listed.id() == id) else { return false };
 
         // An entry has at least one pool, so its names only need to be checked if some pools are ignored.
         ignored_pools.is_empty() || pools.iter().any(|pool| !ignored_pools.contains(pool))
