@@ -3,7 +3,8 @@
 The generator is `quartermaster bench`: one process with one thread. It asks us over HTTP/1.1, with one request under
 way on each connection. It asks etcd over gRPC, with calls that share connections as those of etcd's client do; the best
 of 1, 8 and 64 connections counts. Both get a new cluster for each row. Batches of 100 reports stand against transactions of
-100 puts with the same content. The generator takes no core from a server that runs (the kernel's batch policy), as
+100 puts with the same content. A site's batches come from 50,000 slaves with their own hosts, which 500 pools list by
+GUID. The generator takes no core from a server that runs (the kernel's batch policy), as
 clients on machines of their own do not. Our requests carry a bearer token and are checked as always; etcd runs without
 authentication. Both sides sync before they acknowledge.
 
@@ -35,12 +36,15 @@ REPORT_BYTES = 1_234  # what the generator's reports carry
 POOLS = 256  # one for each connection that edits
 SEATS = 1_000  # more than connections: what is measured is taking and giving back, not being refused
 BATCH = 100
+BATCHES = ("batch", "site-batch", "native-txn")
+SITE_SLAVES, SITE_POOLS = 50_000, 500
 
 # name, our work, etcd's work, the node (0 is the leader, 1 a follower), requests under way
 PAIRS = [
     ("report, leader", "report", "native-put", 0, 64),
     ("report, follower", "report", "native-put", 1, 64),
     ("report, leader", "report", "native-put", 0, 1),
+    ("batch of a site, leader", "site-batch", "native-txn", 0, 16),
     ("batch of 100, leader", "batch", "native-txn", 0, 16),
     ("read, leader", "read", "native-range", 0, 64),
     ("read, follower", "read", "native-range", 1, 64),
@@ -117,6 +121,21 @@ class Ours:
         self.pools = POOLS
         api.close()
 
+    def list_site(self, run):
+        """Lists each slave of a run in a pool, under the GUID that the generator gives it."""
+        api = self.api(self.cluster["nodes"][0])
+        for pool in range(SITE_POOLS):
+            slaves = [guid(run, slave) for slave in range(pool, SITE_SLAVES, SITE_POOLS)]
+            api.post("pools", {"name": f"site-{run}-{pool}", "stack": "enterprise", "quota": 1_000_000, "slaves": slaves})
+        api.close()
+
+    def check_site(self):
+        api = self.api(self.cluster["nodes"][0])
+        unlisted = api.get("pools/auto_generated_pool_enterprise")["used_bytes"]
+        api.close()
+        if unlisted:
+            raise local.Problem("the pools do not list the generator's slaves")
+
     def api(self, node):
         return local.login(node["api"], self.cluster["ca_file"], self.cluster["admin"])
 
@@ -126,6 +145,11 @@ class Ours:
 
     def down(self):
         local.stop_all(self.cluster["nodes"])
+
+
+def guid(run, slave):
+    mixed = (slave + (run << 40)) * 0x9E37_79B9_7F4A_7C15 % 2**64
+    return f"{mixed >> 32:08X}-{run & 0xFFFF:04X}-4000-8000-{slave:012X}"
 
 
 class Bare:
@@ -159,6 +183,7 @@ class Bench:
         self.options, self.folder = options, Path(folder)
         self.binary = os.environ["QUARTERMASTER_BIN"]
         self.run = self.checked_bytes = 0
+        self.is_site = False
         self.ours = self.old = self.etcd = self.bare = self.proxy = None
         self.found = collections.defaultdict(list)
 
@@ -199,9 +224,12 @@ class Bench:
         system, is_ours = getattr(self, side), side in ("ours", "old")
         if work == "edit":
             system.need_pools()
+        if work == "site-batch":
+            system.list_site(self.run)
         time.sleep(SETTLE_SECONDS)
         nodes = system.ordered()
-        slaves = max(self.options.slaves, connections * (BATCH if work in ("batch", "native-txn") else 1))
+        slaves = max(self.options.slaves, connections * (BATCH if work in BATCHES else 1))
+        slaves = SITE_SLAVES if self.is_site else slaves
         command = ["chrt", "--batch", "0", self.binary, "bench", work, "--url", nodes[place]["api"], "-o", "json"]
         command += ["--fill"] if is_ours or work == "native-range" else []
         command += ["--connections", str(connections), "--measure", f"{(seconds or self.options.seconds) * 1000:.0f}ms"]
@@ -218,6 +246,8 @@ class Bench:
         said = json.loads(done.stdout)
         if is_ours:
             system.bytes += said["acknowledged_bytes"]
+        if work == "site-batch":
+            system.check_site()
         return said
 
     def best_of_etcd(self, work, place, under_way):
@@ -236,6 +266,7 @@ class Bench:
 
     def round(self, number):
         for name, work, their_work, place, under_way in pairs_of(self.options):
+            self.is_site = work == "site-batch"
             other = self.other(work, their_work, place, under_way) if number % 2 else None
             self.renew("ours")
             ours = self.load("ours", work, place, under_way)
@@ -245,7 +276,7 @@ class Bench:
 
 
 def unit(said):
-    return said["per_second"] * (BATCH if said["work"] in ("batch", "native-txn") else 1)
+    return said["per_second"] * (BATCH if said["work"] in BATCHES else 1)
 
 
 def line(name, connections, ours, other):

@@ -26,6 +26,8 @@ pub enum Work {
     Report,
     /// 100 usage reports per request
     Batch,
+    /// 100 usage reports per request, from slaves that each have their own host
+    SiteBatch,
     /// A pool edit: each connection has its own pool, bench-0, bench-1 and so on
     Edit,
     /// A linearizable read of one slave
@@ -58,13 +60,13 @@ impl Work {
         match self {
             Work::Report | Work::Edit | Work::Seat | Work::Put | Work::NativePut => 1,
             Work::Connect | Work::Handover | Work::NativeConnect | Work::NativeLock => 1,
-            Work::Batch | Work::NativeTxn => BATCH,
+            Work::Batch | Work::SiteBatch | Work::NativeTxn => BATCH,
             Work::Read | Work::Range | Work::NativeRange => 0,
         }
     }
 
     pub(super) const fn reports(self) -> bool {
-        matches!(self, Work::Report | Work::Batch | Work::Connect)
+        matches!(self, Work::Report | Work::Batch | Work::SiteBatch | Work::Connect)
     }
 
     pub(super) const fn is_grpc(self) -> bool {
@@ -83,7 +85,7 @@ impl Work {
     /// Method and path. A path that ends with `/` or `-` is completed with a name in each request.
     pub(super) const fn target(self) -> (&'static str, &'static str) {
         match self {
-            Work::Report | Work::Batch | Work::Connect => ("POST", "/api/v1/usage"),
+            Work::Report | Work::Batch | Work::SiteBatch | Work::Connect => ("POST", "/api/v1/usage"),
             Work::Edit => ("PATCH", "/api/v1/pools/bench-"),
             Work::Read => ("GET", "/api/v1/slaves/"),
             Work::Seat | Work::Handover => ("POST", "/api/v1/sessions"),
@@ -157,7 +159,7 @@ pub(super) fn report(text: &mut String, run: u32, slave: u64, sequence: u64) {
 }
 
 /// A body with `count` reports; `next` returns the slave and the sequence of each.
-pub(super) fn reports(text: &mut String, run: u32, count: u64, mut next: impl FnMut() -> (u64, u64)) {
+pub(super) fn reports(text: &mut String, work: Work, run: u32, count: u64, mut next: impl FnMut() -> (u64, u64)) {
     text.push_str("{\"reports\":[");
     for at in 0..count {
         if at > 0 {
@@ -165,8 +167,19 @@ pub(super) fn reports(text: &mut String, run: u32, count: u64, mut next: impl Fn
         }
         let (slave, sequence) = next();
         report(text, run, slave, sequence);
+        if work == Work::SiteBatch {
+            give_own_host(text, slave);
+        }
     }
     text.push_str("]}");
+}
+
+/// Completes the host's number in the last report to that of its slave.
+fn give_own_host(text: &mut String, slave: u64) {
+    let mut number = [b'0'; 6];
+    digits::<10>(&mut number, slave / HOSTS);
+    let at = text.rfind("web-").expect("a report has a host") + "web-".len();
+    text.insert_str(at, std::str::from_utf8(&number).expect("digits are text"));
 }
 
 /// A pool edit that changes something each time.
@@ -198,11 +211,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_the_slaves_of_a_site_have_their_own_hosts() {
+        for (work, expected) in [(Work::Batch, 200), (Work::SiteBatch, 1_000)] {
+            let (mut text, mut slaves) = (String::new(), 0..);
+            reports(&mut text, work, 7, 1_000, || (slaves.next().unwrap(), 1));
+
+            let body: serde_json::Value = serde_json::from_str(&text).unwrap();
+            let hosts = body["reports"].as_array().unwrap().iter().map(|report| report["rows"][0]["host"].as_str());
+            assert_eq!(std::collections::BTreeSet::from_iter(hosts).len(), expected);
+        }
+    }
+
+    #[test]
     fn bodies_are_json() {
         let mut texts = vec![String::new(); 5];
         report(&mut texts[0], 7, 12, 3);
         let mut sequence = 0;
-        reports(&mut texts[1], 7, 3, || {
+        reports(&mut texts[1], Work::Batch, 7, 3, || {
             sequence += 1;
             (12, sequence)
         });

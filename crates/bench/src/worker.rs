@@ -158,7 +158,7 @@ impl Worker {
             self.body.clear();
             if is_quartermaster {
                 let mut index = first;
-                message::reports(&mut self.body, self.plan.run, count, || {
+                message::reports(&mut self.body, self.plan.work, self.plan.run, count, || {
                     index += 1;
                     (slave(index - 1), 0)
                 });
@@ -278,7 +278,9 @@ impl Worker {
                 let (slave, sequence) = self.pick_random_slave();
                 message::report(&mut body, run, slave, sequence);
             }
-            Work::Batch => message::reports(&mut body, run, work.writes(), || self.pick_random_slave()),
+            Work::Batch | Work::SiteBatch => {
+                message::reports(&mut body, work, run, work.writes(), || self.pick_random_slave())
+            }
             Work::Edit => {
                 write!(head, "{}", self.number).expect("writing to a string cannot fail");
                 message::edit(&mut body, self.requests);

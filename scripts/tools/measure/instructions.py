@@ -6,8 +6,10 @@ builds; a binary compared with itself shows the noise.
 """
 
 import argparse
+import random
 import re
 import time
+import uuid
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
@@ -19,6 +21,7 @@ from testkit.node import current_binary
 from testkit.tool import run_main, temp_dir
 
 SLAVES = 1_000
+SITE_SLAVES, SITE_POOLS = 50_000, 500
 # Lets the node finish what the last round left.
 SETTLE_SECONDS = 0.1
 
@@ -38,6 +41,28 @@ def workloads(api: Any) -> dict[str, Callable[[], object]]:
         "read of a slave": lambda: api.get("slaves/slave-1"),
         "seat taken and returned": lambda: api.call("DELETE", f"sessions/{api.post('sessions', {'type': 'review'})['seat']}"),
     }
+
+
+def site_workloads(api: Any) -> dict[str, Callable[[], object]]:
+    """Creates a site whose pools list its slaves by GUID, and lets each slave report once, with its own host."""
+    numbers, source = count(), random.Random(1)
+    guids = [str(uuid.UUID(int=source.getrandbits(128))).upper() for _ in range(SITE_SLAVES)]
+    for pool in range(SITE_POOLS):
+        api.post("pools", {"name": f"site-{pool}", "stack": "enterprise", "quota": "1GB", "slaves": guids[pool::SITE_POOLS]})
+
+    def report() -> dict[str, object]:
+        # A step that has no factor in common with the number of slaves visits them all, in a scattered order.
+        number = next(numbers)
+        slave = number * 7_919 % SITE_SLAVES
+        row = {"bytes": 1_000, "sourcetype": "syslog", "host": f"host{slave}", "source": "messages", "index": "main"}
+        return {"slave": guids[slave], "sequence": number // SITE_SLAVES, "rows": [row]}
+
+    def batch(size: int) -> object:
+        return api.post("usage", {"reports": [report() for _ in range(size)]})
+
+    for _ in range(SITE_SLAVES // 1_000):
+        batch(1_000)
+    return {"batch of a site": lambda: batch(100)}
 
 
 def round_of(request: Callable[[], object], api: Any, folder: Path, requests: int) -> int:
@@ -72,9 +97,11 @@ def measure(binary: Path, rounds: int, requests: int) -> dict[str, float]:
 
         api = node.connect()
         results = {}
-        for name, request in workloads(api).items():
-            round_of(request, api, folder, requests)  # warms up
-            results[name] = min(round_of(request, api, folder, requests) for _ in range(rounds)) / requests
+        # The site comes last, because its pools would make the other reports dearer.
+        for create in (workloads, site_workloads):
+            for name, request in create(api).items():
+                round_of(request, api, folder, requests)  # warms up
+                results[name] = min(round_of(request, api, folder, requests) for _ in range(rounds)) / requests
         return results
 
 
