@@ -79,7 +79,7 @@ impl Share {
 
     /// Makes the share this large. Fails if it must grow, and there is no room by the deadline.
     pub(super) async fn resize(&mut self, bytes: usize, head: &Head, deadline: Instant) -> Result<(), ApiError> {
-        let overloaded = || shedding::turn_away(&self.cx, head, Work::Other, RETRY_SECONDS);
+        let overloaded = || shedding::turn_away(&self.cx, head, Work::Large, RETRY_SECONDS);
         for held in &mut self.permits {
             drop(held.split(held.num_permits().saturating_sub(bytes)));
             let missing = u32::try_from(bytes - held.num_permits()).unwrap_or(u32::MAX);

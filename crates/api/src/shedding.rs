@@ -63,6 +63,8 @@ impl Load {
 pub(super) enum Work {
     Waiting,
     Usage,
+    /// Any request for which the allowance has no room.
+    Large,
     Other,
 }
 
@@ -71,6 +73,7 @@ fn record(cx: &Context, head: &Head, work: Work) {
     let (label, description) = match work {
         Work::Waiting => ("waiting", "waiting clients"),
         Work::Usage => ("usage", "usage reports"),
+        Work::Large => ("large", "large requests for lack of memory"),
         Work::Other => ("other", "requests"),
     };
     counter!(metrics::HTTP_SHED, "work" => label).increment(1);

@@ -465,7 +465,7 @@ pub const ALL: &[Metric] = &[
     )
     .labelled(&["limit"], &[&["total"], &["address"]]),
     recorded(HTTP_SHED, Counter, "Clients that an overloaded node told to come back later, by kind of work.")
-        .labelled(&["work"], &[&["waiting"], &["usage"], &["other"]]),
+        .labelled(&["work"], &[&["waiting"], &["usage"], &["large"], &["other"]]),
     recorded(AUTH_FAILURES, Counter, "Requests that failed authentication or authorization.").labelled(
         &["dialect", "reason"],
         &[

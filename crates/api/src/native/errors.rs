@@ -336,7 +336,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
             busy,
             "overloaded",
             message,
-            "try again after the given delay; a place in a queue is kept until then",
+            "send the request again after the given delay; a job that waits for a seat keeps its place until then",
         )
         .numbers(json!({"retry_after_s": retry_after_s})),
         Unavailable::TooLarge { bytes, most } => {

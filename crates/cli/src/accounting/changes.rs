@@ -38,7 +38,7 @@ pub(super) fn read(path: &Path) -> Result<Statement, Failure> {
         Ok(statement) => Ok(statement),
         Err(error) if error.is_io() => Err(unreadable(&error)),
         Err(error) => Err(Failure::usage(format!("{name} is not the JSON of a statement: {error}"))
-            .hint("save each bill as plain text in UTF-8, with: quartermaster statement -o json > FILE")),
+            .hint("pass a file in UTF-8 that `quartermaster statement -o json` has written")),
     }
 }
 
