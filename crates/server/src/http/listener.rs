@@ -53,7 +53,8 @@ const PLAIN_HTTP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of open streams on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 100;
 /// The receive window of an HTTP/2 stream, which is the most that the node buffers of a body that it does not read yet.
-const STREAM_WINDOW_BYTES: u32 = 128 << 10;
+/// With a smaller one, a full batch from another continent would not arrive in time.
+const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 /// The idle timeout of an HTTP/2 connection, as a multiple of the request head timeout. On HTTP/1 the two timeouts are
 /// equal, because the wait for the next request counts toward the head timeout.
 const IDLE_FACTOR: u32 = 12;
