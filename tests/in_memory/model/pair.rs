@@ -19,7 +19,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus};
-use quartermaster_core::domain::state::{RULES_11, RULES_14, RULES_15, RULES_17, State};
+use quartermaster_core::domain::state::{RULES_11, RULES_14, RULES_15, RULES_17, RULES_19, State};
 use quartermaster_core::domain::time::{Calendar, Moment, Stamp};
 use quartermaster_core::projection::license::expiry::Coverage;
 use quartermaster_presentation::audit::report::verify;
@@ -64,6 +64,7 @@ impl Pair {
         let mut model = Model::new(BEGIN);
         model.awaits_renewals = rules >= RULES_11;
         model.has_rules_15 = rules >= RULES_15;
+        model.covers_early_days = rules >= RULES_19;
         let pair = Pair {
             cluster,
             model,

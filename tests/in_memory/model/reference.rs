@@ -109,6 +109,8 @@ pub(crate) struct Day {
     pub corrections: BTreeMap<(&'static str, Option<usize>), Correction>,
     /// The quotas of pools that can no longer change.
     shares: BTreeMap<usize, u64>,
+    /// The quotas of a later day that stand in for those of stacks without a license on this one.
+    stand_ins: BTreeMap<&'static str, u64>,
     /// The pool of each slave by its last report.
     pub places: BTreeMap<&'static str, Option<usize>>,
     pub peak: u64,
@@ -233,6 +235,8 @@ pub(crate) struct Model {
     pub awaits_renewals: bool,
     /// Whether late reports move their slave, and expired licenses are remembered after their removal.
     pub has_rules_15: bool,
+    /// Whether a late report for a day on which its stack had no license counts against today's quota.
+    pub covers_early_days: bool,
     /// True if a new stack takes no slaves from a licensed one.
     pub spares_slaves: bool,
     /// The automatic pools that have no slaves for that reason.
@@ -263,6 +267,7 @@ impl Model {
             is_down: false,
             awaits_renewals: true,
             has_rules_15: true,
+            covers_early_days: true,
             last_pools: BTreeMap::new(),
             spares_slaves: true,
             empty_pools: Vec::new(),
@@ -288,8 +293,20 @@ impl Model {
         self.licenses.iter().filter(|license| license.stack == stack && license.removed.is_none()).collect()
     }
 
-    /// A day's quota, or its seats: the largest sum at its last instant so far, or just before an expiry within it.
+    /// The quota that a day's usage is compared with, or its seats.
     pub(crate) fn quota(&self, day: usize, stack: &str) -> u64 {
+        self.days[day].stand_ins.get(stack).copied().unwrap_or_else(|| self.licensed(day, stack))
+    }
+
+    /// Returns true if a license of the stack was installed at the end of a day, even an invalid one, or expired on it.
+    fn had_license(&self, day: usize, stack: &str) -> bool {
+        let Day { starts, ends, .. } = self.days[day];
+        let stayed = |it: &License| it.removed.is_none_or(|at| at >= ends || (at >= it.expires && it.until() > starts));
+        self.licenses.iter().any(|it| it.stack == stack && it.added < ends && stayed(it))
+    }
+
+    /// What the licenses granted on a day: the largest sum at its last instant so far, or just before an expiry in it.
+    pub(crate) fn licensed(&self, day: usize, stack: &str) -> u64 {
         let Day { starts, ends, .. } = self.days[day];
         let counts = |license: &&License| license.removed.is_none_or(|at| at >= license.expires || at >= ends);
         let licenses: Vec<&License> = self.licenses.iter().filter(counts).filter(|it| it.stack == stack).collect();
@@ -524,7 +541,14 @@ impl Model {
         self.days[day].reports.push((slave, pool, bytes));
         if day < today {
             self.days[day].late_bytes += bytes;
-            pool.into_iter().for_each(|pool| self.fix_share(day, pool));
+            let Some(pool) = pool else { return };
+            let stack = self.pools[pool].stack;
+            if self.covers_early_days && !self.had_license(day, stack) {
+                let (quota, share) = (self.quota(today, stack), self.share(today, pool));
+                self.days[day].stand_ins.entry(stack).or_insert(quota);
+                self.days[day].shares.entry(pool).or_insert(share);
+            }
+            self.fix_share(day, pool);
         }
     }
 

@@ -72,6 +72,7 @@ fn license_rows(model: &Model) -> Vec<String> {
 /// Returns the differences between the model and a report that covers all days.
 pub(crate) fn differences(model: &Model, files: &BTreeMap<String, String>) -> Vec<String> {
     let (all, mut stack_days, mut stacks) = (0..model.days.len(), Vec::new(), Vec::new());
+    let mut corrections = Vec::new();
     for stack in STACKS {
         let (mut total, mut days_over, mut bytes_over) = (0, 0, 0);
         for (index, day) in model.days.iter().enumerate() {
@@ -80,6 +81,8 @@ pub(crate) fn differences(model: &Model, files: &BTreeMap<String, String>) -> Ve
                 let quota = model.quota(index, stack);
                 let over = used.saturating_sub(quota);
                 stack_days.push(format!("{} {stack} {used} {quota} {over}", day.date));
+                let licensed = model.licensed(index, stack);
+                corrections.extend((quota != licensed).then(|| format!("{} {stack} {quota} {licensed}", day.date)));
                 (total, days_over, bytes_over) = (total + used, days_over + u64::from(over > 0), bytes_over + over);
             }
         }
@@ -96,7 +99,7 @@ pub(crate) fn differences(model: &Model, files: &BTreeMap<String, String>) -> Ve
         ("days.csv", "day used_bytes unpooled_bytes late_bytes", days.collect()),
         ("seat-days.csv", "day seats peak_held granted served true_denials", seats.collect()),
         ("licenses.csv", "label from until ended", license_rows(model)),
-        ("corrections.csv", "day of recorded licensed", Vec::new()),
+        ("corrections.csv", "day of recorded licensed", corrections),
     ];
     let differences = tables.into_iter().filter_map(|(file, columns, mut expected)| {
         let mut found = rows(&files[file], columns);

@@ -113,17 +113,18 @@ pub(super) static LICENSES: Layout = Layout {
 
 pub(super) static CORRECTIONS: Layout = Layout {
     file: "corrections.csv",
-    title: "Days recorded with an incorrect quota",
+    title: "Days whose recorded quota differs from the licenses",
     printed: MAX_PRINTED_ROWS,
     columns: &[
         DAY,
-        ("of", "The affected stack or seat type, or \"accounts\". An incorrect stack quota also affected its pools."),
+        ("of", "The affected stack or seat type, or \"accounts\". A stack's recorded quota also applied to its pools."),
         ("unit", "The unit of the figures in this row."),
         ("used", "Bytes used on the day, or the peak number of seats taken."),
         (
             "recorded",
-            "The quota shown in the other tables. Before rules version 7, a license did not count on the day it \
-             expired, and a day that was closed or reported late used the quota in effect when it was processed.",
+            "The quota shown in the other tables. Usage that was reported late for a day on which its stack had no \
+             license got the quota in effect when it arrived. Before rules version 7, a license did not count on the \
+             day it expired, and any day that was closed or reported late used the quota in effect at that time.",
         ),
         ("licensed", "The amount that the licenses allowed for the day."),
         ("over", "Usage in excess of the licensed amount."),

@@ -1,9 +1,11 @@
 //! Finds the days whose recorded quota or seat count differs from what the licenses granted, for a true-up report.
 //!
 //! Before version 7 of the cluster's rules, a license did not count on the day on which it expired. A 100 GB license
-//! that ended at noon could thus leave that day with a recorded quota of 0. While the report replays the journal, this
-//! module computes each day's amounts again. The recorded values are left unchanged, and the report lists the
-//! differences.
+//! that ended at noon could thus leave that day with a recorded quota of 0. Since version 19, usage that is reported
+//! for a day before its stack's first license gets a later day's quota, although nothing was licensed then.
+//!
+//! While the report replays the journal, this module computes each day's amounts again. The recorded values are left
+//! unchanged, and the report lists the differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -106,9 +108,9 @@ impl Corrections {
 
         let note = days.first().map(|first| {
             format!(
-                "Earlier versions of Quartermaster recorded an incorrect quota or seat count for {} of the days in \
-                 this period, starting on {first}. The correct values are in corrections.csv; the other tables show \
-                 the values as recorded.",
+                "The recorded quota or seat count differs from what the licenses granted on {} of the days in this \
+                 period, starting on {first}. The licensed values are in corrections.csv; the other tables show the \
+                 values as recorded.",
                 days.len()
             )
         });
