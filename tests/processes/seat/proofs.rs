@@ -111,7 +111,7 @@ fn both_verifiers_follow_the_manual() {
         (with(&proof, &json!({"certificate": "none"})), &fresh, time, ("malformed", 0)),
         (with(&proof, &json!({"signature": foreign["signature"]})), &fresh, time, ("bad_signature", 0)),
         (with(&foreign, &json!({"authority": proof["authority"]})), &fresh, time, ("bad_signature", 0)),
-        (saying(json!({"time_ms": time + 900 * DAY})), &fresh, time, ("bad_signature", 0)),
+        (saying(json!({"time_ms": time + 21 * 365 * DAY})), &fresh, time, ("bad_signature", 0)),
         (saying(json!({"nonce": "ff"})), &fresh, time, ("replayed", 0)),
         (saying(json!({"client": "you"})), &fresh, time, ("other_holder", 0)),
         (saying(json!({"type": "mesher"})), &fresh, time, ("other_holder", 0)),
