@@ -353,7 +353,7 @@ fn the_console_and_the_command_replace_each_others_quota() {
         ("", "sim=0", "", "greater than 0"),
         ("", "sim=1\nsim=2", "", "more than once"),
         ("1GB", "", "soon", "expected a date"),
-        ("1GB", "", "2020-01-01", "expires"),
+        ("1GB", "", "2020-01-01", "is in the past"),
     ] {
         admin.post(ISSUE, &[("quota", quota), ("seats", seats), ("expires", expires)], &[]).shows(400, &[cause]);
     }
