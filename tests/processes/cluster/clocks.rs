@@ -33,7 +33,7 @@ fn cluster_time_recovers_from_a_wrong_clock() {
 
     cluster.run("cluster time --accept --yes").succeeds();
     assert!(license(&cluster).contains("expired"));
-    assert_eq!(cluster.get(0, "/api/v1/journal?kind=set_time")["records"][0]["actor"], "admin");
+    assert_eq!(cluster.run("journal tail --kind set_time -o json").json()["actor"], "admin");
     restart_days_ahead(&mut cluster, 0);
     unhealthy(&cluster, "ahead of the nodes' clocks");
     cluster.run("cluster time --accept --yes").succeeds();
