@@ -9,7 +9,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-/// How the file begins for each state. So did the file of the script that the manual of 0.11 had for this job.
+/// How the file begins for each state.
 const BEGINNINGS: [&str; 4] = [r#"["OK","#, r#"["WARNING","#, r#"["CRITICAL","#, r#"["UNKNOWN","#];
 /// How much more of a file is read than the current result has, so that blank lines cannot hide other content.
 const MAX_EXTRA_BYTES: u64 = 1 << 20;

@@ -15,7 +15,7 @@ use crate::store::{StateDb, StoreError};
 const FOR_RESTART: usize = 2;
 /// Minimum on-disk size of a journal range that gets its own checkpoint (about 50,000 reports).
 const MIN_STRETCH_BYTES: u64 = 2 << 20;
-/// Maximum number of checkpoints in addition to the daily ones. Version 0.2 accepts at most 10,000 files in a snapshot.
+/// Maximum number of checkpoints in addition to the daily ones. Each is a file that a snapshot has to carry.
 const MAX_CHECKPOINTS: usize = 2_000;
 /// Checkpoints other than the daily ones may use at most [`Settings::retention_bytes`] divided by this number.
 const SHARE: u64 = 4;

@@ -49,7 +49,7 @@ pub(in crate::native) fn days(call: &Call) -> Result<Option<u32>> {
     }
 
     let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
-    // `replay` does not imply a dry run, because a node of version 0.1 would ignore the parameter and apply the change.
+    // `replay` does not imply a dry run, so that the path alone says whether a request can change anything.
     if !call.head.dry_run || !call.route.takes(REPLAY) {
         return Err(bad("only supported for pool and license changes under /api/v1/dry-run/".to_owned()));
     }

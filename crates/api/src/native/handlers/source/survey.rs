@@ -84,7 +84,7 @@ pub(in crate::native) async fn submit(
         if evidence::wants_early_reading(&reply.view.state, &source) {
             response = response.with("quartermaster-next-reading", "early");
         }
-        // This is a header of its own, because the agents of 0.7 would take any other value above for the usual interval.
+        // This is a header of its own, because an agent takes any other value above for the usual interval.
         if evidence::has_started_job(&reply.view.state.seats, &source, reply.at) {
             response = response.with("quartermaster-started-job", "true");
         }
