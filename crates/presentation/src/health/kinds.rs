@@ -106,7 +106,7 @@ kinds! {
             .rest("more pools with slaves in violation: #")
             .alerts(&["PoolInViolation"]);
         LICENSE_WINDOW = Kind::new("license_window", WARNING,
-            "A pool was over its quota on a past day, according to data from an [earlier version](versions.md)")
+            "A pool was over its quota on a past day, according to data from an [earlier version](../../CHANGELOG.md#what-earlier-versions-leave-behind)")
             .alerts(&["PoolWarningsNearLimit"]);
         UNLISTED_WITHOUT_QUOTA = Kind::new("unlisted_without_quota", WARNING,
             "The slaves that no pool lists use a stack without quota, while another stack has some")
