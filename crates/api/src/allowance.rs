@@ -1,6 +1,6 @@
 //! Bounds the memory of all large request bodies and unread results of a node.
 //!
-//! A request that holds more than [`SMALL_BYTES`] pays for them with a *share* of the node's *allowance*. If there is no
+//! A request that holds more than `SMALL_BYTES` pays for them with a *share* of the node's *allowance*. If there is no
 //! room, it waits its turn without reading, and is then told to come back later. Smaller requests never wait.
 //!
 //! A share also counts toward a *part* of the allowance: that of its account and, if it can last for minutes, that of all
