@@ -115,6 +115,8 @@ pub struct Context {
     pub offload: Offload,
     /// Signs proofs, reports and backups. `None` if this node has no cluster certificate.
     pub signer: Option<CurrentSigner>,
+    /// The highest node id that was assigned before the cluster existed, if this node registers their tickets, or else 0.
+    pub last_prepared_node: u64,
     /// Lets only one request at a time scan all audit records, because each scan is expensive.
     pub audit_scan_lock: Arc<tokio::sync::Mutex<()>>,
     /// Counts the requests that are admitted while nearly all connections are in use, so that one user cannot take all
@@ -141,6 +143,7 @@ impl Context {
             license_folder: None,
             offload: Offload::in_place(),
             signer: None,
+            last_prepared_node: 0,
             audit_scan_lock: Arc::default(),
             last_reserve: shedding::LastReserve::default(),
             allowance: Allowance::default(),

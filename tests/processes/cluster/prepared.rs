@@ -68,6 +68,17 @@ fn nodes_wait_for_all_and_then_form_one_cluster() {
 }
 
 #[test]
+fn the_cluster_forms_although_the_file_of_the_waiting_first_node_is_deleted() {
+    let mut cluster = prepared();
+    cluster.nodes[0].start();
+    cluster.nodes[0].wait_for_log("has not confirmed that its disk is empty");
+    fs::remove_file(cluster.setup("127.0.0.1.node")).expect("removed");
+
+    cluster.nodes[1..].iter_mut().for_each(Node::start);
+    assert_eq!(cluster.wait_until_formed().1, [1, 2, 3]);
+}
+
+#[test]
 fn the_initial_retention_applies_only_to_a_new_cluster() {
     for (when_created, expected) in [(Some("8589934592"), 8_u64 << 30), (None, 64 << 30)] {
         let mut cluster = prepared();

@@ -102,10 +102,10 @@ pub fn run(config: NodeConfig) -> Result<(), NodeError> {
 }
 
 /// Like [`run`], but if `form` is given, first awaits it to populate the locked data directory. In that case, the node
-/// then promotes itself to a voter.
+/// then promotes itself to a voter. `form` returns the node's prepared file, if it has one.
 pub(crate) fn run_forming<E: From<NodeError>>(
     config: &NodeConfig,
-    form: Option<impl Future<Output = Result<(), E>>>,
+    form: Option<impl Future<Output = Result<Option<PreparedNode>, E>>>,
 ) -> Result<(), E> {
     logging::start(&config.log, config.log_format).map_err(NodeError::Logging)?;
     let _lock = lock(&config.data_dir)?;
@@ -115,25 +115,26 @@ pub(crate) fn run_forming<E: From<NodeError>>(
     let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::Io)?;
 
     let promotes_itself = form.is_some();
+    let mut prepared = None;
     if let Some(form) = form {
         let Some(formed) = runtime.block_on(signals.unless_stopped(with_probes(config, form))) else {
             // A normal shutdown would wait for pending name lookups.
             threads.stop(Duration::ZERO);
             return Ok(());
         };
-        formed?;
+        prepared = formed?;
     }
 
-    let result = runtime.block_on(serve(config, &threads, signals, promotes_itself));
+    let result = runtime.block_on(serve(config, &threads, signals, promotes_itself, prepared));
     threads.stop(config.drain_timeout);
     Ok(result?)
 }
 
 /// Awaits `form` while responding to health probes, so that an orchestrator does not restart a waiting node.
-async fn with_probes<E: From<NodeError>>(
+async fn with_probes<T, E: From<NodeError>>(
     config: &NodeConfig,
-    form: impl Future<Output = Result<(), E>>,
-) -> Result<(), E> {
+    form: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
     let probes = bind_async(config.metrics_listen)?;
     tokio::select! {
         formed = form => formed,
@@ -171,6 +172,7 @@ async fn serve(
     threads: &Threads,
     mut signals: signals::Signals,
     promotes_itself: bool,
+    prepared: Option<PreparedNode>,
 ) -> Result<(), NodeError> {
     let recorder = Recorder::install().map_err(|error| NodeError::Telemetry(error.into()))?;
     let file = NodeFile::read(&config.data_dir)?;
@@ -185,7 +187,14 @@ async fn serve(
     let replica = Replica::Cluster(cluster);
     let phase = replica.phase();
 
+    // A new cluster's first node needs its file from `cluster prepare` to invite the others. A file for another node or
+    // cluster is ignored.
+    let prepared =
+        prepared.filter(|prepared| prepared.ticket.node == file.node && prepared.ticket.cluster == file.cluster);
+    let invited = prepared.iter().filter(|prepared| prepared.bootstrap.is_some()).flat_map(PreparedNode::others);
+
     let mut context = Context::new(replica.clone(), quartermaster_api::Limits::default());
+    context.last_prepared_node = invited.map(|node| node.id).max().unwrap_or(0);
     context.offload = threads.offload();
     context.oidc = Providers::new(&config.oidc);
     context.signer = Some(certificates.signer.clone());
@@ -216,11 +225,6 @@ async fn serve(
     let check = announced::check_member(replica.clone(), config.clone(), file.clone());
     tasks.spawn_finite("checking the announced addresses", check);
     if promotes_itself {
-        // A new cluster's first node needs its file from `cluster prepare` to invite the others. A file for another
-        // node or cluster is ignored.
-        let prepared = config.prepared.as_ref().and_then(|path| PreparedNode::read(path).ok());
-        let prepared =
-            prepared.filter(|prepared| prepared.ticket.node == file.node && prepared.ticket.cluster == file.cluster);
         tasks.spawn_finite("becoming a voter", promotion::run(replica, config.data_dir.clone(), file, prepared));
     }
 

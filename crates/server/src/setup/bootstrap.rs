@@ -38,8 +38,12 @@ pub fn serve(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
 }
 
 /// Makes attempts until the data directory is complete. Each one uses the current content of the prepared file.
-async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
+///
+/// Returns the content that was used, because the first node has yet to invite the others with it, and the operator may
+/// have deleted the file by now.
+async fn fill(config: &NodeConfig, file: &Path) -> Result<Option<PreparedNode>, SetupError> {
     let dir = &config.data_dir;
+    let mut used = None;
     while !dir.join(NodeFile::NAME).exists() {
         if config.plain_peers {
             return Err(SetupError::invalid(
@@ -63,8 +67,11 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
             failed = empty::answer_probes(peers, &prepared.ticket.identity, &contacted_by_member) => match failed? {},
             () = wait_until_replaced(file, &prepared) => tracing::info!("the prepared file has changed"),
         }
+        used = Some(prepared);
     }
-    remove(&dir.join(FORMING))
+
+    remove(&dir.join(FORMING))?;
+    Ok(used.or_else(|| PreparedNode::read(file).ok()))
 }
 
 async fn wait_until_replaced(file: &Path, old: &PreparedNode) {

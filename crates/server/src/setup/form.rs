@@ -163,7 +163,7 @@ pub struct Plan {
 impl Plan {
     /// Runs the node, after forming the cluster if the data directory is empty.
     pub fn serve(self, config: &NodeConfig) -> Result<(), SetupError> {
-        node::run_forming(config, Some(self.form()))
+        node::run_forming(config, Some(async { self.form().await.map(|()| None) }))
     }
 
     /// Fills the data directory if it is empty. Waits for the other nodes indefinitely.

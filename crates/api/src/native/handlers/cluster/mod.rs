@@ -230,6 +230,12 @@ pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
     let hash = Hash::from_hex(&request.secret_hash)
         .map_err(|_not_hex| bad_body("secret_hash must be a SHA-256 hash of 64 hex digits"))?;
     let ttl_ms = request.ttl_ms.unwrap_or(DEFAULT_TICKET_TTL_MS);
+
+    // A ticket takes the next id. If that is in a prepared file, its node could never join.
+    if call.view().state.nodes.next <= call.cx.last_prepared_node {
+        return Err(Unavailable::Internal("the cluster is still forming".to_owned()).into());
+    }
+
     let create = CreateTicket { hash, ttl_ms };
     let command = if request.standby { TicketCommand::CreateStandby(create) } else { TicketCommand::Create(create) };
     let reply = call.submit(Command::Ticket(command), &body).await?;
