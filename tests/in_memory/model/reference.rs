@@ -545,7 +545,10 @@ impl Model {
             let stack = self.pools[pool].stack;
             if self.covers_early_days && !self.had_license(day, stack) {
                 let (quota, share) = (self.quota(today, stack), self.share(today, pool));
-                self.days[day].stand_ins.entry(stack).or_insert(quota);
+                // A stack that already had usage on that day keeps the quota that it was recorded with.
+                if self.stack_used(day, stack) == bytes {
+                    self.days[day].stand_ins.entry(stack).or_insert(quota);
+                }
                 self.days[day].shares.entry(pool).or_insert(share);
             }
             self.fix_share(day, pool);
