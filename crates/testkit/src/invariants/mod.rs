@@ -104,6 +104,8 @@ fn pools(state: &State) {
         assert!(!pool.members.all || all.insert(&pool.stack), "two pools for all in {}", pool.stack);
         for slave in &pool.members.named {
             assert!(named.insert((&pool.stack, slave)), "{slave} is named twice in {}", pool.stack);
+            let listing = state.pools.by_slave.get(slave.as_str()).expect("a named slave is in the index");
+            assert_eq!(listing.only_pool(), (listing.names().len() == 1).then_some((pool.uid, &pool.stack)), "{slave}");
         }
         assert_eq!(state.pools.names.get(&pool.uid), Some(&pool.name));
         assert!(state.pools.histories.contains_key(&pool.uid));
@@ -111,7 +113,7 @@ fn pools(state: &State) {
     assert_eq!(state.pools.names.len(), state.pools.by_name.len());
     assert_eq!(state.pools.catch_all.len(), all.len());
     assert_eq!(state.pools.patterns, Patterns::of(&state.pools.by_slave));
-    assert_eq!(state.pools.by_slave.values().map(|pools| pools.len()).sum::<usize>(), named.len());
+    assert_eq!(state.pools.by_slave.values().map(|pools| pools.names().len()).sum::<usize>(), named.len());
 }
 
 /// Checks that each stack is the sum of its valid licenses. One known group is active.

@@ -8,11 +8,13 @@
 //! Patterns are stored in a different form than users write them, because under older rules `web-*` was an ordinary id,
 //! and pools may still list such ids.
 
+pub mod listing;
 pub mod owner;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use listing::Listing;
 use serde::{Deserialize, Serialize};
 
 use super::account::user::Actor;
@@ -84,7 +86,7 @@ pub struct Pools {
     /// The next pool's number.
     pub next: PoolUid,
     /// Maps each listed slave or pattern to the pools that list it.
-    pub by_slave: Map<SlaveKey, Set<Name>>,
+    pub by_slave: Map<SlaveKey, Listing>,
     /// Maps each stack to its catch-all pool.
     pub catch_all: Map<Name, Name>,
     /// The days on which pools were deleted, since rules version 7. A deleted pool's history stays for as long as the
@@ -163,6 +165,27 @@ pub const MAX_PATTERNS: usize = 10 * MAX_POOLS;
 const MAX_NAMES_PER_MOVE: usize = 10 * MAX_NAMED_SLAVES;
 /// Maximum length of a description, in characters.
 pub const MAX_DESCRIPTION_CHARS: usize = 1_000;
+
+impl Pools {
+    /// Changes the set of pools that list a slave or pattern.
+    fn relist(&mut self, member: &SlaveId, change: impl FnOnce(Set<Name>) -> Set<Name>) {
+        let before = self.by_slave.remove(member.as_str());
+        let names = change(before.map_or_default(|listing| listing.names().clone()));
+        self.patterns.set(member, Some(&names).filter(|names| !names.is_empty()));
+        if !names.is_empty() {
+            self.by_slave.insert(member.clone().into(), Listing::new(names, &self.by_name));
+        }
+    }
+
+    /// Rebuilds the parts of the indexes from slaves to pools that are not stored.
+    pub(super) fn finish_loading(&mut self) {
+        let complete = |(member, listing): (&SlaveKey, &Listing)| {
+            (member.clone(), Listing::new(listing.names().clone(), &self.by_name))
+        };
+        self.by_slave = self.by_slave.iter().map(complete).collect();
+        self.patterns = Patterns::of(&self.by_slave);
+    }
+}
 
 impl Members {
     /// Returns the members as users write them, in order. `*` comes first.
@@ -378,7 +401,7 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
 fn listings<'a>(state: &'a State, member: &SlaveId) -> impl Iterator<Item = (&'a SlaveId, &'a Name)> + use<'a> {
     let names = std::iter::once(member.clone()).chain(pattern::literal_of(member));
     let found = names.filter_map(|name| state.pools.by_slave.get_key_value(name.as_str()));
-    found.flat_map(|(listed, pools)| pools.iter().map(move |pool| (listed.id(), pool)))
+    found.flat_map(|(listed, pools)| pools.names().iter().map(move |pool| (listed.id(), pool)))
 }
 
 /// Returns true if a pool lists a stored name, or if it matches a slave that has reported. `*` cannot be moved.
@@ -508,10 +531,9 @@ pub(super) fn created(state: &mut State, pool: Pool) {
     state.pools.next = pool.uid + 1;
     state.pools.names.insert(pool.uid, pool.name.clone());
     state.pools.histories.insert(pool.uid, history);
+    state.pools.by_name.insert(pool.name.clone(), pool.clone());
     update_indexes(state, &pool.name, &pool.stack, &Members::default(), &pool.members);
-    let members = pool.members.clone();
-    state.pools.by_name.insert(pool.name.clone(), pool);
-    placement::members_changed(state, &Members::default(), &members);
+    placement::members_changed(state, &Members::default(), &pool.members);
 }
 
 pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Members, description: &Name) {
@@ -553,17 +575,10 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
 /// Updates the indexes from slaves to pools after a pool's members changed.
 fn update_indexes(state: &mut State, name: &Name, stack: &Name, before: &Members, after: &Members) {
     for slave in before.named.iter().filter(|slave| !after.named.contains(*slave)) {
-        if let Some(pools) = state.pools.by_slave.get_mut(slave.as_str()) {
-            pools.remove(name);
-            if pools.is_empty() {
-                state.pools.by_slave.remove(slave.as_str());
-            }
-        }
-        state.pools.patterns.set(slave, state.pools.by_slave.get(slave.as_str()));
+        state.pools.relist(slave, |names| names.without(name));
     }
     for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
-        state.pools.by_slave.entry(slave.clone().into()).or_default().insert(name.clone());
-        state.pools.patterns.set(slave, state.pools.by_slave.get(slave.as_str()));
+        state.pools.relist(slave, |names| names.update(name.clone()));
     }
 
     if before.all && !after.all {

@@ -10,6 +10,7 @@ use std::ops::Bound;
 use super::spelling::known_as;
 use super::table::SlaveKey;
 use crate::domain::name::{Map, Name, Set, SlaveId, check_name};
+use crate::domain::pool::listing::Listing;
 use crate::domain::refusal::Refusal;
 use crate::domain::state::State;
 use crate::domain::stored::words::Word;
@@ -66,10 +67,10 @@ pub struct Patterns(Map<Name, Set<Name>>);
 impl Patterns {
     /// Builds the index from the pools that list each stored name.
     #[must_use]
-    pub fn of(by_slave: &Map<SlaveKey, Set<Name>>) -> Patterns {
-        Patterns(
-            by_slave.iter().filter_map(|(name, pools)| Some((Name::from(prefix(name.id())?), pools.clone()))).collect(),
-        )
+    pub fn of(by_slave: &Map<SlaveKey, Listing>) -> Patterns {
+        let entry =
+            |(name, pools): (&SlaveKey, &Listing)| Some((Name::from(prefix(name.id())?), pools.names().clone()));
+        Patterns(by_slave.iter().filter_map(entry).collect())
     }
 
     /// Sets the pools that list a stored name. Does nothing for a GUID.

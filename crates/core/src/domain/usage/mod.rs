@@ -46,7 +46,7 @@ use super::event::Event;
 use super::fair_use::reports::{Admission, MAX_IDS};
 use super::limits::Limits;
 use super::name::{Name, Set, SlaveId};
-use super::pool::{Pool, PoolUid};
+use super::pool::PoolUid;
 use super::refusal::Refusal;
 use super::slave::pending::{PendingCount, PendingCounts, PendingEpochs};
 use super::slave::spelling::respelled;
@@ -98,10 +98,6 @@ impl<'a> CountingPool<'a> {
     fn new(state: &'a State, pool: PoolUid, stack: &'a Name) -> CountingPool<'a> {
         let sourcetypes = state.licensing.stacks.get(stack).and_then(|stack| stack.sourcetypes.as_ref());
         CountingPool { uid: pool, stack, sourcetypes }
-    }
-
-    fn of_pool(state: &'a State, pool: &'a Pool) -> CountingPool<'a> {
-        CountingPool::new(state, pool.uid, &pool.stack)
     }
 }
 
@@ -192,7 +188,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         let is_single_slave = !scope::is_fleet(own_slave.as_ref());
         BatchCounter {
             state,
-            default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
+            default_pool: placement::pool_for_all(state).map(|pool| CountingPool::new(state, pool.uid, &pool.stack)),
             admission: Admission::new(state, &actor.user, is_single_slave, reports),
             own_slave,
             pending: PendingCounts::new(reports),
@@ -384,8 +380,8 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         if state.pools.by_slave.is_empty() && report.pool.is_empty() {
             return self.default_pool;
         }
-        match placement::chosen_pool(state, report.slave, &report.pool) {
-            Some(pool) => Some(CountingPool::of_pool(state, pool)),
+        match placement::chosen_uid_and_stack(state, report.slave, &report.pool) {
+            Some((uid, stack)) => Some(CountingPool::new(state, uid, stack)),
             None => self.default_pool,
         }
     }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::name::{Map, Name, Set, SlaveId};
+use crate::domain::pool::listing::Listing;
 use crate::domain::pool::{Members, Pool, PoolUid};
 use crate::domain::slave::table::SlaveKey;
 use crate::domain::slave::{Placement, pattern};
@@ -58,10 +59,21 @@ pub fn pool_of<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a
 /// Like [`pool_of`], but returns `None` instead of falling back to [`pool_for_all`].
 #[must_use]
 pub fn chosen_pool<'a>(state: &'a State, slave: &str, requested: &str) -> Option<&'a Pool> {
-    let named = state.pools.by_slave.get(slave).and_then(|pools| first_active(state, pools));
+    choose(state, state.pools.by_slave.get(slave), slave, requested)
+}
+
+/// Returns the number and stack of the [`chosen_pool`], which is quicker than finding the pool itself.
+pub(super) fn chosen_uid_and_stack<'a>(state: &'a State, slave: &str, requested: &str) -> Option<(PoolUid, &'a Name)> {
+    let listing = state.pools.by_slave.get(slave);
+    let only_pool = listing.and_then(Listing::only_pool).filter(|(_, stack)| is_active(state, stack));
+    only_pool.or_else(|| choose(state, listing, slave, requested).map(|pool| (pool.uid, &pool.stack)))
+}
+
+fn choose<'a>(state: &'a State, listing: Option<&Listing>, slave: &str, requested: &str) -> Option<&'a Pool> {
+    let named = listing.and_then(|listing| first_active(state, listing.names()));
     named.or_else(|| pool_by_pattern(state, slave)).or_else(|| {
         let requested_pool = if requested.is_empty() { None } else { state.pools.by_name.get(requested) };
-        requested_pool.filter(|pool| pool.members.all && is_active(state, pool))
+        requested_pool.filter(|pool| pool.members.all && is_active(state, &pool.stack))
     })
 }
 
@@ -77,18 +89,19 @@ pub fn pool_by_pattern<'a>(state: &'a State, name: &str) -> Option<&'a Pool> {
 /// Returns a slave's pool within one stack, which does not need to be active.
 #[must_use]
 pub fn pool_in<'a>(state: &'a State, stack: &str, slave: &str) -> Option<&'a Pool> {
-    let listing = state.pools.by_slave.get(slave).into_iter().chain(state.pools.patterns.matching(slave)).flatten();
+    let named = state.pools.by_slave.get(slave).map(Listing::names);
+    let listing = named.into_iter().chain(state.pools.patterns.matching(slave)).flatten();
     let listed = listing.filter_map(|name| state.pools.by_name.get(name)).find(|pool| pool.stack == stack);
     listed.or_else(|| state.pools.by_name.get(state.pools.catch_all.get(stack)?))
 }
 
 fn first_active<'a>(state: &'a State, names: &Set<Name>) -> Option<&'a Pool> {
     let pools = names.iter().filter_map(|name| state.pools.by_name.get(name));
-    pools.filter(|pool| is_active(state, pool)).min_by(|a, b| a.stack.cmp(&b.stack))
+    pools.filter(|pool| is_active(state, &pool.stack)).min_by(|a, b| a.stack.cmp(&b.stack))
 }
 
-fn is_active(state: &State, pool: &Pool) -> bool {
-    state.licensing.active_stacks.binary_search(&pool.stack).is_ok()
+fn is_active(state: &State, stack: &Name) -> bool {
+    state.licensing.active_stacks.binary_search(stack).is_ok()
 }
 
 /// Returns the pool for slaves that are not listed in any pool and do not request one.

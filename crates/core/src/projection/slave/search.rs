@@ -236,7 +236,7 @@ fn listed_by<'a>(state: &'a State, is_relevant: impl Fn(&Pool) -> bool + 'a) -> 
         let Some((_, pools)) = cursor.next_if(|(listed, _)| listed.id() == id) else { return false };
 
         // An entry has at least one pool, so its names only need to be checked if some pools are ignored.
-        ignored_pools.is_empty() || pools.iter().any(|pool| !ignored_pools.contains(pool))
+        ignored_pools.is_empty() || pools.names().iter().any(|pool| !ignored_pools.contains(pool))
     }
 }
 

@@ -4,7 +4,8 @@ use proptest::collection::btree_set;
 use proptest::prelude::*;
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::name::{Map, Name, Set};
+use quartermaster_core::domain::pool::listing::Listing;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::slave::pattern::Patterns;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
@@ -16,7 +17,7 @@ proptest! {
     /// The two accented letters share their first byte.
     #[test]
     fn the_index_finds_all_prefixes_longest_first(prefixes in btree_set("[abéè]{0,4}", 0..60), slave in "[abéè]{1,6}") {
-        let entry = |prefix: &String| (Name::from(format!("/{prefix}")), Set::unit(Name::from(prefix)));
+        let entry = |prefix: &String| (Name::from(format!("/{prefix}")), Listing::new(Set::unit(prefix.into()), &Map::new()));
         let index = Patterns::of(&prefixes.iter().map(entry).collect());
         let found: Vec<&str> = index.matching(&slave).flatten().map(Name::as_str).collect();
         let expected: Vec<&str> = prefixes.iter().rev().map(String::as_str).filter(|it| slave.starts_with(it)).collect();

@@ -10,7 +10,6 @@ use crate::domain::job::state::Jobs;
 use crate::domain::license::{stack, warning};
 use crate::domain::seat::state::Seats;
 use crate::domain::slave::Slave;
-use crate::domain::slave::pattern::Patterns;
 use crate::domain::state::State;
 use crate::domain::{job, seat};
 
@@ -67,7 +66,7 @@ fn out_of_order() -> Malformed {
 fn rebuild_derived_data(state: &mut State) {
     seat::finish_loading(state);
     state.accounts.seats_taken = license::count_taken_seats(state);
-    state.pools.patterns = Patterns::of(&state.pools.by_slave);
+    state.pools.finish_loading();
     state.pools.violating = warning::violating_pools(state);
     state.pools.has_warnings = warning::has_warnings(state);
     state.licensing.features = warning::known_features(state);
