@@ -3,6 +3,7 @@
 use std::assert_matches;
 use std::collections::BTreeSet;
 
+use quartermaster_core::codec;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::slave::{Report, ReportStatus, Row};
@@ -74,6 +75,27 @@ fn hosts_without_room_are_summed_up_also_beside_one_that_is_named_like_the_sum()
         let expected = if position == Some(0) { (2_000, 101) } else { (2_001, 100) };
         assert_eq!((by_host.len(), by_host["(other)"]), expected, "{position:?}");
     }
+}
+
+#[test]
+fn a_full_day_still_adds_to_the_hosts_that_it_has_also_after_a_restart() {
+    let mut world = World::licensed(1 << 40);
+    world.run(world.admin(), report_usage(reports_by_host(&Vec::from_iter((0..2_000).map(|host| (host, 1))), 1)));
+    world.run(world.admin(), report_usage(reports_by_host(&[(0, 10), (1_999, 20), (2_000, 40)], 2)));
+    world.run(world.admin(), report_usage(reports_by_host(&[(0, 100), (2_000, 200), (2_001, 400)], 3)));
+
+    let (mut running, mut restarted) = (UsageHistory::default(), UsageHistory::default());
+    for stored in &world.journal {
+        let record = Record::decode(&stored.bytes).unwrap();
+        running.fold([&record]);
+        restarted = codec::decode(1, &codec::encode(1, &restarted)).unwrap();
+        restarted.fold([&record]);
+    }
+
+    assert_eq!(running, restarted);
+    let by_host = running.on(world.ledger.state.calendar.today, Dimension::Host);
+    assert_eq!([by_host["host-0"], by_host["host-1999"], by_host["(other)"]], [111, 21, 640]);
+    assert_eq!(by_host.len(), 2_001);
 }
 
 /// A report that closes a gap is recorded as a list of events instead of a batch. Its bytes must still be in the history

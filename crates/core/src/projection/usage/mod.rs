@@ -11,6 +11,7 @@
 //! record of a batch, it calls [`UsageHistory::add`].
 
 pub mod breakdown;
+mod day_names;
 pub mod hours;
 pub mod pool_hours;
 pub mod pool_usage;
@@ -22,6 +23,7 @@ pub mod totals;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use self::day_names::{OpenNames, add};
 use self::hours::Hours;
 use self::pool_hours::PoolHours;
 use self::pool_usage::PoolUsage;
@@ -97,7 +99,7 @@ pub struct UsageHistory {
     days: Map<(Day, Dimension), Map<Name, u64>>,
     /// Bytes of the current day by name, with a map for each of [`Dimension::ALL`]. They are kept apart from `days` to
     /// save a lookup, because nearly every report adds to them.
-    open: [Map<Name, u64>; Dimension::ALL.len()],
+    open: [OpenNames; Dimension::ALL.len()],
     /// Bytes of closed days by slave. A checkpoint has them in chunks of their own.
     pub slaves: SlaveDays,
     /// Bytes of the last hours. Checkpointed in separate chunks.
@@ -131,7 +133,7 @@ impl From<UsageHistory> for StoredHistory {
 impl From<StoredHistory> for UsageHistory {
     fn from(stored: StoredHistory) -> UsageHistory {
         let StoredHistory { today, retention_days, mut days } = stored;
-        let open = Dimension::ALL.map(|dimension| days.remove(&(today, dimension)).unwrap_or_default());
+        let open = Dimension::ALL.map(|dimension| days.remove(&(today, dimension)).map_or_default(OpenNames::new));
         UsageHistory { today, retention_days, days, open, ..UsageHistory::default() }
     }
 }
@@ -185,7 +187,7 @@ impl UsageHistory {
     /// Returns a day's bytes by name, or `None` if a closed day had none or is not kept.
     pub(super) fn names(&self, day: Day, dimension: Dimension) -> Option<&Map<Name, u64>> {
         if day == self.today {
-            return Some(&self.open[dimension as usize]);
+            return Some(self.open[dimension as usize].bytes());
         }
         match self.days.get(&(day, dimension)) {
             None if dimension == Dimension::Index => self.archived_indexes.as_ref()?.get(&day),
@@ -225,8 +227,8 @@ impl UsageHistory {
     /// Moves the current day to the other days.
     fn store_open_day(&mut self) {
         for (dimension, names) in Dimension::ALL.into_iter().zip(std::mem::take(&mut self.open)) {
-            if !names.is_empty() {
-                self.days.insert((self.today, dimension), names);
+            if !names.bytes().is_empty() {
+                self.days.insert((self.today, dimension), names.bytes().clone());
             }
         }
     }
@@ -256,7 +258,8 @@ impl UsageHistory {
     fn open_day(&mut self, today: Day) {
         self.store_open_day();
         self.today = today;
-        self.open = Dimension::ALL.map(|dimension| self.days.remove(&(today, dimension)).unwrap_or_default());
+        self.open =
+            Dimension::ALL.map(|dimension| self.days.remove(&(today, dimension)).map_or_default(OpenNames::new));
 
         let oldest = today.back(self.retention_days);
         // Drop an old day only while more than `retention_days` days are stored, so that a clock that jumps ahead
@@ -311,7 +314,7 @@ impl UsageHistory {
         }
 
         for (names, sums) in self.open.iter_mut().zip(&mut sums.dimensions) {
-            add(names, sums.names.drain(..));
+            names.add(sums.names.drain(..));
         }
     }
 }
@@ -406,27 +409,6 @@ impl NameSums {
         }
         self.names.push((name.into(), bytes));
         index
-    }
-}
-
-/// Adds bytes to each name, or to [`OTHER`] if the name is new and the day has no room for it.
-fn add(names: &mut Map<Name, u64>, additions: impl IntoIterator<Item = (impl AsRef<str>, u64)>) {
-    // On a large site, most hosts have no room, so their sum is added only once.
-    let mut rest = None;
-    for (name, bytes) in additions {
-        let name = name.as_ref();
-        if let Some(sum) = names.get_mut(name) {
-            *sum = sum.saturating_add(bytes);
-        } else if names.len() < MAX_NAMES_PER_DAY {
-            names.insert(name.into(), bytes);
-        } else {
-            rest = Some(bytes.saturating_add(rest.unwrap_or(0)));
-        }
-    }
-
-    if let Some(bytes) = rest {
-        let sum = names.entry(OTHER.into()).or_default();
-        *sum = sum.saturating_add(bytes);
     }
 }
 
