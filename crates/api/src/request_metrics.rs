@@ -1,11 +1,12 @@
 //! Request metrics. Looking up a series by its labels costs more than updating it, so each series is cached.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ::metrics::{Counter, Histogram, counter, histogram};
+use foldhash::HashMap;
 use parking_lot::RwLock;
 use quartermaster_core::domain::pool::{PoolUid, Pools};
 use quartermaster_replica::metrics;
@@ -37,6 +38,7 @@ struct PoolSeries {
     bytes: AtomicU64,
 }
 
+/// Clients do not choose the keys, so the hash only needs to be quick.
 struct SeriesCache<K, V>(RwLock<HashMap<K, V>>);
 
 impl<K, V> Default for SeriesCache<K, V> {
