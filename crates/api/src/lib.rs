@@ -124,6 +124,8 @@ pub struct Context {
     pub last_reserve: shedding::LastReserve,
     pub allowance: Allowance,
     pub nuix_renewals: nuix::Renewals,
+    /// The time from which the departures of routine reports are counted.
+    pub started: tokio::time::Instant,
     /// Cancelled when the node stops. This ends the requests that wait, so that they do not delay it.
     pub stopping: CancellationToken,
 }
@@ -148,6 +150,7 @@ impl Context {
             last_reserve: shedding::LastReserve::default(),
             allowance: Allowance::default(),
             nuix_renewals: nuix::Renewals::default(),
+            started: tokio::time::Instant::now(),
             stopping: CancellationToken::new(),
         }
     }

@@ -148,6 +148,16 @@ pub struct Delivery {
 /// the usual timeouts.
 const MIN_BYTES_PER_SECOND: u64 = 16 << 10;
 
+impl Request {
+    /// Marks a request with reports as routine. A node may then delay it briefly, to commit it together with others.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn routine(mut self) -> Request {
+        self.optional_headers = &[("priority", "u=7")];
+        self
+    }
+}
+
 impl Client {
     /// Reports usage. After [`ClientError::Unknown`], send the same reports again; those that were already counted are
     /// recognized as duplicates.

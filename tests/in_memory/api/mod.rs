@@ -50,6 +50,7 @@ mod renewing_tokens;
 mod replay;
 mod resent;
 mod routes;
+mod routine_reports;
 mod scrape;
 mod search;
 mod seat_availability;

@@ -315,6 +315,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let mut pace = Pace::with_random(|| random().as_bytes()[0]);
         let mut last_error = String::new();
         let mut next_heartbeat = Instant::now();
+        // True while the agent has no gate, and has caught up with its reports.
+        let mut is_routine = false;
         let mut next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
         self.connection.lock().await.client().map_err(AgentError::Client)?;
 
@@ -353,7 +355,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                         self.pause(pace.failed(None)).await;
                         continue;
                     }
-                    self.send(batch).await?
+                    self.send_as(batch, is_routine).await?
                 }
                 Err(error) => Err(error),
             };
@@ -362,6 +364,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 Ok((response, outcome)) => {
                     log_recovery(&mut last_error);
                     let has_pending = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
+                    is_routine = self.gate.is_none() && !has_pending;
                     let report_interval = pace.after(&Ok(response));
                     if heartbeat {
                         next_heartbeat = Instant::now() + report_interval / 2;
@@ -380,11 +383,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                     if login::is_refused(&error) {
                         continue;
                     }
-                    // A gate can interrupt `pause` below, so the delay that the cluster asked for is spent here.
-                    let wait = pace.failed(error.retry_after());
-                    let required_wait = error.retry_after().unwrap_or_default().min(wait);
-                    sleep(required_wait).await;
-                    wait - required_wait
+                    begin_backoff(&mut pace, &error).await
                 }
             };
             self.pause(wait).await;
@@ -419,8 +418,21 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Sends reports, and processes the response. The inner error is a failed request, which does not stop the agent.
     async fn send(&self, batch: Batch) -> Result<Result<(Acknowledged, ResponseOutcome), ClientError>, AgentError> {
-        let reports =
-            if batch.backlog.is_empty() { Reports::Ordinary(&batch.reports) } else { Reports::Backlog(&batch.backlog) };
+        let is_routine = false;
+        self.send_as(batch, is_routine).await
+    }
+
+    /// Like [`Agent::send`], but a node may delay routine reports briefly.
+    async fn send_as(
+        &self,
+        batch: Batch,
+        is_routine: bool,
+    ) -> Result<Result<(Acknowledged, ResponseOutcome), ClientError>, AgentError> {
+        let reports = match &batch.backlog[..] {
+            [] if is_routine => Reports::Routine(&batch.reports),
+            [] => Reports::Ordinary(&batch.reports),
+            backlog => Reports::Backlog(backlog),
+        };
         let sent = self.connection.lock().await.report(reports, &batch.left).await;
         match sent {
             Ok(delivery) => {
@@ -455,6 +467,14 @@ async fn with_lock<S: Send + 'static, T: Send + 'static>(
     // The meter's in-memory state is updated last, so it is still consistent after a panic.
     let work = move || work(&mut shared.lock());
     blocking(work).await.map_err(AgentError::new)
+}
+
+/// Waits for as long as the cluster has asked, and returns the rest of the backoff, which a gate may cut short.
+async fn begin_backoff(pace: &mut Pace, error: &ClientError) -> Duration {
+    let wait = pace.failed(error.retry_after());
+    let required_wait = error.retry_after().unwrap_or_default().min(wait);
+    sleep(required_wait).await;
+    wait - required_wait
 }
 
 fn log_failure(last_error: &mut String, error: &ClientError) {

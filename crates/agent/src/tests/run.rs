@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::config::gate::GateSettings;
 use crate::config::{AgentSettings, WatchSettings};
 use crate::machine::now_ms;
 use crate::scan::archives::Limits;
@@ -45,9 +46,17 @@ impl Node {
     }
 
     fn agent(&self, folder: &TempDir) -> Agent<impl Fn() -> Result<Client, quartermaster_client::ClientError>> {
+        self.agent_with_gate(folder, None)
+    }
+
+    fn agent_with_gate(
+        &self,
+        folder: &TempDir,
+        gate: Option<GateSettings>,
+    ) -> Agent<impl Fn() -> Result<Client, quartermaster_client::ClientError>> {
         let watch = vec![WatchSettings { path: text(&folder.path().join("a.log")), ..WatchSettings::default() }];
         let state_dir = Some(folder.path().join("state"));
-        let settings = AgentSettings { state_dir, watch, scan_interval_ms: Some(10), ..AgentSettings::default() };
+        let settings = AgentSettings { state_dir, watch, gate, scan_interval_ms: Some(10), ..AgentSettings::default() };
         let url = self.server.url.clone();
         let connect = move || Client::new(ClientConfig::new([url.clone()]));
         Agent::open(settings.decide().expect("good settings"), connect).expect("it opens")
@@ -118,6 +127,28 @@ async fn a_running_agent_resends_while_it_keeps_measuring() -> Result<(), AgentE
     });
     node.agent(&folder).run(all_counted).await?;
     assert_eq!(node.cluster.lock().bytes(), 123);
+    Ok(())
+}
+
+#[tokio::test]
+async fn reports_become_routine_after_the_first_unless_the_agent_has_a_gate() -> Result<(), AgentError> {
+    for (has_gate, expected) in [(false, [None, Some("u=7")]), (true, [None, None])] {
+        let (node, folder) = (Node::start(), tempfile::tempdir().expect("a directory"));
+        let gate = has_gate.then(|| GateSettings { file: Some(folder.path().join("gate")), ..GateSettings::default() });
+        let reports = || {
+            let mut requests = node.server.requests();
+            requests.retain(|request| request.line().starts_with("POST /api/v1/usage"));
+            requests
+        };
+
+        write(folder.path(), 1);
+        let two_reports = wait_for_async("two reports", || {
+            write(folder.path(), 1);
+            if reports().len() >= 2 { Ok(()) } else { Err(String::new()) }
+        });
+        node.agent_with_gate(&folder, gate).run(two_reports).await?;
+        assert_eq!(Vec::from_iter(reports()[..2].iter().map(|request| request.header("priority"))), expected);
+    }
     Ok(())
 }
 

@@ -70,6 +70,8 @@ impl Fallback {
 pub enum Reports<'a> {
     /// Reports of days that still accept usage.
     Ordinary(&'a [Report]),
+    /// Ordinary reports that a node may delay briefly, because nothing is waiting for them.
+    Routine(&'a [Report]),
     /// Reports of days that are final, which means too old for ordinary reports.
     Backlog(&'a [BacklogReport]),
 }
@@ -78,6 +80,9 @@ impl Reports<'_> {
     async fn deliver(self, client: &Client, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         match self {
             Reports::Ordinary(reports) => client.deliver_reports(reports, left).await,
+            Reports::Routine(reports) => {
+                client.deliver_usage(Request::report(reports).routine(), reports.len(), left).await
+            }
             Reports::Backlog(reports) => client.deliver_backlog(reports, left).await,
         }
     }

@@ -126,8 +126,10 @@ impl Agent<'_> {
         // As in the real agent, a team's sequence numbers start at the current time.
         let mut sequence = if has_gate { crate::now().0 } else { 1 };
 
+        let mut is_routine = false;
         loop {
-            let next = self.deliver(&self.reports(&epoch, sequence)).await?;
+            let next = self.deliver(&self.reports(&epoch, sequence), is_routine).await?;
+            is_routine = !has_gate;
             if !has_gate {
                 self.check_quotas().await?;
             }
@@ -141,12 +143,13 @@ impl Agent<'_> {
     }
 
     /// Sends reports until they are counted, and returns the time at which the cluster wants the next ones.
-    async fn deliver(&self, reports: &[Report]) -> Result<Instant, Failure> {
+    async fn deliver(&self, reports: &[Report], is_routine: bool) -> Result<Instant, Failure> {
         let mut pace = Pace::default();
         // A real agent skips clusters that a restore has superseded. A simulated one knows of none.
         let clusters_to_skip = Arc::default();
         loop {
             let request = Request::report(reports).key(short_id::random());
+            let request = if is_routine { request.routine() } else { request };
             let delivery = Box::pin(self.client.deliver_usage(request, reports.len(), &clusters_to_skip)).await;
             let response = delivery.map(|delivery| delivery.response);
             let next = Instant::now() + pace.after(&response);

@@ -8,6 +8,7 @@ pub(crate) mod forecast;
 pub(crate) mod headroom;
 pub(crate) mod history;
 pub(crate) mod late;
+mod routine;
 pub(super) mod stream;
 
 use std::collections::BTreeMap;
@@ -55,8 +56,9 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 
     // An agent sends an empty request to check whether the cluster was restored, and stale state might not show that.
     let consistency = if reports.is_empty() { Consistency::Linearizable } else { Consistency::Stale };
-    // Read the setting now, because submitting releases the call's view.
+    // Read the setting now, because waiting and submitting release the call's view.
     let interval_ms = call.view().state.settings.report_interval_ms;
+    routine::wait_for_departure(call).await;
     let response = submit(call, reports, &body, |results, next| {
         let is_refused = matches!(&*results, [result] if result.reason.is_some()) && !is_batch(&body);
         let status = if is_refused { StatusCode::UNPROCESSABLE_ENTITY } else { StatusCode::OK };
