@@ -1,8 +1,8 @@
 """Measures what an agent or a job costs a node, for a released binary and for this build.
 
-Each row comes from a new cluster with TLS and default settings, and is the average of its nodes. A release before 0.6 is
-measured with agents that behave like those of version 0.5. Disk bytes and CPU time include what a node needs anyway, and
-memory is the growth since before the clients' accounts were created, which includes caches.
+Each row comes from a new cluster with TLS and default settings, and is the average of its nodes. Each binary also
+simulates its own clients. Disk bytes and CPU time include what a node needs anyway, and memory is the growth since before
+the clients' accounts were created, which includes caches.
 """
 
 import argparse

@@ -75,7 +75,7 @@ class Site:
         log = self.cluster.home / f"generator-{number}.log"
         watched = [f"--watch={member.daemon.process.pid}" for member in self.cluster.members if member.daemon]
         common = ["--run", number, "--measure", f"{self.seconds}s", "-o", "json", *watched]
-        daemon = Daemon(current_binary(), "bench", "fleet", *common, *arguments, log=log)
+        daemon = Daemon(self.cluster.binary, "bench", "fleet", *common, *arguments, log=log)
         self.generators.append((self.stack.enter_context(daemon), log))
 
     def add_seats(self, count: int) -> None:
