@@ -36,6 +36,7 @@ def train(folder, tls):
     nodes = bench.Bench(argparse.Namespace(tls=tls, no_etcd=True, old=None, delay=0, seconds=SECONDS, slaves=SLAVES), folder)
     try:
         nodes.up()
+        nodes.renew("ours")
         for work, place, connections in GOES:
             local.say(f"{'TLS' if tls else 'plain'}: {work} on {'a follower' if place else 'the leader'}, {connections} connections")
             nodes.load("ours", work, place, connections)
