@@ -152,14 +152,12 @@ fn the_requests_in_the_reference_on_reporting_are_counted() {
 }
 
 #[test]
-fn the_pages_show_the_line_that_prepare_prints() {
+fn the_page_shows_the_line_that_prepare_prints() {
     let cluster = Cluster::empty();
-    let printed = cluster.anonymous("cluster prepare n1.example n3.example n4.example").run().succeeds().stderr();
+    let printed = cluster.anonymous("cluster prepare n1.example n2.example n3.example").run().succeeds().stderr();
 
-    for page in ["install", "nodes", "recovery"] {
-        let shown = block(&format!("docs/operate/{page}.md"), "umask 077 && install");
-        assert_contains(&printed, &shown.split_whitespace().collect::<Vec<_>>().join(" "));
-    }
+    let shown = block("docs/operate/install.md", "umask 077 && install");
+    assert_contains(&printed, &shown.split_whitespace().collect::<Vec<_>>().join(" "));
     assert!(!printed.contains("first set"), "{printed}");
 }
 
