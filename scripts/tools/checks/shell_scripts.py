@@ -17,7 +17,7 @@ UNCHECKED = {
     "examples/jobs/snakemake": "simulate.sh",
     "packaging": "demo-load install",
     "packaging/debian": "postinst postrm prerm",
-    "scripts": "bench build cargo cluster demo fix fuzz memory package setup soak stack test tool toolchains train",
+    "scripts": "bench build cargo cluster demo fix fuzz memory package setup soak stack test tool toolchains",
 }
 """The scripts of version 0.11, by directory. Never add one."""
 FIRST_LINE = re.compile(rb"#!.*[/ ](ba|da)?sh\b|# shellcheck shell=")

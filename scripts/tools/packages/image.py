@@ -99,13 +99,11 @@ def make(tarball: Path, out: Path) -> dict[str, str]:
     return {"QM_VERSION": about["version"], "QM_REVISION": about["revision"]}
 
 
-def build(out: Path, *flags: str) -> dict[str, str]:
+def build(out: Path) -> dict[str, str]:
     """Makes the package first."""
     with tempfile.TemporaryDirectory() as folder:
         # The image has its own libraries, so it does not need the portable toolchain.
-        system(
-            "env", "QM_FORMATS=tarball", "QM_TOOLCHAIN=host", ROOT / "scripts/package", *flags, folder, cwd=Path.cwd(), show=True
-        )
+        system("env", "QM_FORMATS=tarball", "QM_TOOLCHAIN=host", ROOT / "scripts/package", folder, cwd=Path.cwd(), show=True)
         return make(next(Path(folder).glob("*.tar.gz")), out)
 
 

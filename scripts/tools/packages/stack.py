@@ -102,10 +102,10 @@ def wait_for_panels(prometheus: str, minutes: int = 0) -> None:
     wait_until("these panels have data", have_data, STEP_SECONDS, interval=2, ignore=(Problem,))
 
 
-def build(pgo: bool) -> None:
+def build() -> None:
     say("making the package")
     folder = ROOT / "target/image"
-    labels = image.build(folder, *(["--pgo"] if pgo else []))
+    labels = image.build(folder)
     images = (ROOT / "Dockerfile").read_text(encoding="utf-8").partition("\n# The images.")[2].partition("\n")[2]
     prebuilt = "FROM scratch AS build\nADD node.tar /image/node/\nADD demo.tar /image/demo/\n"
     (folder / "Dockerfile").write_text(prebuilt + images, encoding="utf-8")
@@ -175,8 +175,7 @@ def main() -> None:
     commands.add_parser("status", help="print states, addresses and password; exit code 1 unless all is healthy")
     stop = commands.add_parser("down", help="remove the containers, and keep the data")
     stop.add_argument("-v", "--volumes", action="store_true", help="delete the data, too")
-    for command in (start, commands.add_parser("image", help="only build the images")):
-        command.add_argument("--pgo", action="store_true", help="as for scripts/package")
+    commands.add_parser("image", help="only build the images")
     options = parser.parse_args()
     if binary := os.environ.get("QUARTERMASTER_BIN"):
         os.environ["QUARTERMASTER_BIN"] = os.path.abspath(binary)
@@ -190,11 +189,11 @@ def main() -> None:
             f"{problem}\nhint: start the engine, and join the group docker; `sudo docker compose up` works, too"
         ) from None
     if options.command == "image":
-        build(options.pgo)
+        build()
     elif options.command == "up":
         compose("config", "--quiet")
         if not options.no_build:
-            build(options.pgo)
+            build()
         up(not options.no_demo)
     elif options.command == "down":
         down(options.volumes)
