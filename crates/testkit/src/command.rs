@@ -1,7 +1,7 @@
 //! Child processes that do not depend on the caller's environment.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write as _};
 use std::path::Path;
 use std::process::{self, Child, ChildStdout, Stdio};
@@ -169,6 +169,19 @@ impl Process {
 
     pub fn is_running(&mut self) -> bool {
         self.child.try_wait().expect("cannot get the exit status").is_none()
+    }
+
+    /// Waits until a node or an agent has written the lines that it has logged so far.
+    ///
+    /// A thread of its own writes them, and a request waits only briefly for it. On a busy machine, a response can
+    /// therefore arrive before its line. That thread sleeps only if it has nothing to write, or if its pipe is full.
+    #[track_caller]
+    pub fn wait_for_logged_lines(&self) {
+        wait_for("the log is written", || {
+            let threads = fs::read_dir(format!("/proc/{}/task", self.id())).into_iter().flatten().flatten();
+            let mut states = threads.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+            states.find(|state| state.contains("(stderr) R") || state.contains("(stderr) D")).map_or(Ok(()), Err)
+        });
     }
 
     pub fn write_line(&mut self, line: &str) {

@@ -112,6 +112,9 @@ impl Agent {
     }
 
     pub(crate) fn log_text(&self) -> String {
+        if let Some(process) = &self.process {
+            process.wait_for_logged_lines();
+        }
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 }

@@ -236,6 +236,9 @@ impl Node {
 
     /// Returns the whole log, including that of earlier starts.
     pub(crate) fn log_text(&self) -> String {
+        if let Some(process) = &self.process {
+            process.wait_for_logged_lines();
+        }
         fs::read(&self.log).map_or_default(String::from_utf8_lossy_owned)
     }
 

@@ -161,7 +161,7 @@ fn the_console_and_the_nightly_command_leave_each_other_unchanged() {
     assert_eq!(actions(&import(&cluster, &responses, "")), ["unchanged"; 5].join(" "));
     assert_eq!(written(&cluster), before);
     assert!(!cluster.get(0, "/api/v1/journal").to_string().contains(SECRET));
-    assert!(!fs::read_to_string(&cluster.nodes[0].log).unwrap().contains(SECRET));
+    assert!(!cluster.nodes[0].log_text().contains(SECRET));
     drop(cluster);
 
     let cluster = Cluster::start(1);
