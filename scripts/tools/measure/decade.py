@@ -164,7 +164,8 @@ class Site:
         """A step makes every backup old and every slave silent. Those warnings must end, and no other may appear."""
 
         def is_quiet() -> bool | Pending:
-            check = self.shell("check_quartermaster", check=False)
+            # The free space of this machine is not part of the site.
+            check = self.shell("check_quartermaster --ignore disk_nearly_full", check=False)
             return check.returncode == 0 or Pending(check.stdout + check.stderr)
 
         def has_backup() -> bool | Pending:

@@ -30,8 +30,9 @@ class Operator:
         self.estimated: set[tuple[str, int]] = set()
 
     def check(self) -> list[Alert]:
-        """Runs the daily check. Backups are not part of the scenario."""
-        result = self.node.command("status", "--check", "--ignore", "no_backup", "-o", "json", check=False)
+        """Runs the daily check. Backups and the free space of this machine are not part of the scenario."""
+        ignored = ("--ignore", "no_backup", "--ignore", "disk_nearly_full")
+        result = self.node.command("status", "--check", *ignored, "-o", "json", check=False)
         expect(result.returncode in (0, 1, 2), f"the check gets an answer: {result.stdout}{result.stderr}")
         return output.alerts(result.stdout)
 

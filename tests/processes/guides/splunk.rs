@@ -239,7 +239,8 @@ fn a_splunk_site_is_mirrored_without_a_warning() {
     let yesterday = site.ledger.values().nth_back(1).expect("four days");
     site.follow("quartermaster statement").prints(&yesterday["web"].to_string()).prints(&yesterday["Lab"].to_string());
     site.cluster.run("backup save saved").succeeds();
-    site.cluster.run("status --check").succeeds();
+    // The free space of this machine is not part of the site.
+    site.cluster.run("status --check --ignore disk_nearly_full").succeeds();
     assert_eq!(site.cluster.get(0, "/services/licenser/messages?output_mode=json")["entry"], json!([]));
 
     let [pools, peers] = ["pools", "peers"].map(|list| response(list, &site.indexers.lock()).to_string());
