@@ -128,6 +128,7 @@ fn a_merge_waits_for_disk_space_while_the_node_keeps_serving() {
     report(&cluster, 1..351);
     crash_and_restart(&mut cluster, 0, &[]);
     disk.leave(40);
+    wait_for_item(&cluster, "disk_nearly_full", Some("of 256 MB free"));
     report(&cluster, 351..451);
     cluster.nodes[0].wait_for_log("not enough disk space to merge the journal's files");
     wait_for_item(&cluster, "merges_skipped", Some("n1"));
