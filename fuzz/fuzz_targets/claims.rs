@@ -2,9 +2,9 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::{FORMATS, inspect, read_license, sign};
 use quartermaster_fuzz::{CLAIMS, NOW, TRUSTED, issuer, seed};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::{FORMATS, inspect, read_license, sign};
 
 /// A digit for the format, then the claims.
 fn seeds() -> Vec<Vec<u8>> {

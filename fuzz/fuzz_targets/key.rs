@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster_core::signing::keys::{PublicKey, SigningKey};
 use quartermaster_fuzz::{ISSUERS, seed};
+use quartermaster_signing::keys::{PublicKey, SigningKey};
 
 fn seeds() -> Vec<Vec<u8>> {
     let public = ISSUERS.iter().map(|key| key.public().expect("has a public half").to_pem());

@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use quartermaster_core::signing::{elastic, inspect, read_license};
 use quartermaster_fuzz::{DOCUMENTS, KNOWN, TRUSTED, seed};
+use quartermaster_signing::{elastic, inspect, read_license};
 
 fuzz_target!(
     init: seed(DOCUMENTS.iter().map(|text| text.clone().into_bytes())),

@@ -4,8 +4,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use libfuzzer_sys::fuzz_target;
-use quartermaster_core::signing::{inspect, read_license};
 use quartermaster_fuzz::{ISSUERS, TRUSTED, seed};
+use quartermaster_signing::{inspect, read_license};
 
 /// Signatures with the correct layout of each kind, but invalid.
 fn seeds() -> Vec<Vec<u8>> {

@@ -9,9 +9,9 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{Format, LicenseId};
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::{read_license, sign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::{read_license, sign};
 
 /// The time at which everything is signed: 2026-11-22T10:00:00Z.
 pub const NOW: Moment = Moment(1_795_341_600_000);

@@ -9,12 +9,12 @@ use quartermaster_client::{Client, ClientConfig, Credential, Request, Secret};
 use quartermaster_console::Manual;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_replica::types::Member;
 use quartermaster_server::config::{NodeConfig, Settings, SettingsFile};
 use quartermaster_server::node;
 use quartermaster_server::setup::{self, NewCluster};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
 
 use super::{Failure, files, now, print};
 use crate::exit::failure;
@@ -102,7 +102,7 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
     client.trust_key(&NewKey { public_key: key.public()?.to_pem(), label: "Sample issuer".to_owned() }).await?;
 
     let claims = ClaimsFile::parse(CLAIMS).map_err(|problem| Failure::failed(problem.to_string()))?;
-    let license = quartermaster_core::signing::sign(Format::Native, &key, claims, now())?;
+    let license = quartermaster_signing::sign(Format::Native, &key, claims, now())?;
     client.send(Request::install_license(license)).await?;
     Ok(())
 }

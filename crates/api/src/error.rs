@@ -4,9 +4,9 @@
 
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::LicenseError;
-use quartermaster_core::signing::native::rfc3339;
 use quartermaster_replica::Unavailable;
+use quartermaster_signing::LicenseError;
+use quartermaster_signing::native::rfc3339;
 
 use super::request::Head;
 use super::response::Response;

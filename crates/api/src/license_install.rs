@@ -4,8 +4,8 @@ use ::metrics::counter;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::{Format, License, LicenseId};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::signing::{LicenseError, format_name, read_license};
 use quartermaster_replica::{Reply, metrics};
+use quartermaster_signing::{LicenseError, format_name, read_license};
 
 use super::Call;
 use super::error::ApiError;

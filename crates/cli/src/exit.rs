@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use quartermaster_agent::AgentError;
 use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of, port_of};
-use quartermaster_core::signing::keys::KeyError;
-use quartermaster_core::signing::{LicenseError, SignError};
 use quartermaster_presentation::health::REGAIN_MAJORITY;
+use quartermaster_signing::keys::KeyError;
+use quartermaster_signing::{LicenseError, SignError};
 use quartermaster_system::identity::IdentityError;
 
 /// The exit codes, as `--help` shows them.

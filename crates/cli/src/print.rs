@@ -7,7 +7,7 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use quartermaster_client::types::{Page, PoolGate};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::native::rfc3339;
+use quartermaster_signing::native::rfc3339;
 use quartermaster_system::{room, stderr};
 use quartermaster_types::text::{controls_terminal, escape_controls};
 use quartermaster_types::{duration, quantity};

@@ -3,4 +3,3 @@
 pub mod codec;
 pub mod domain;
 pub mod projection;
-pub mod signing;

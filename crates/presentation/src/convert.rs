@@ -7,7 +7,7 @@ use quartermaster_core::domain::license::acceptance::{Acceptance, Remainder};
 use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
-use quartermaster_core::signing::format_name;
+use quartermaster_signing::format_name;
 use quartermaster_types::api as schema;
 
 /// Converts a group link from its API form.

@@ -6,8 +6,8 @@
 
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::signing::format_name;
-use quartermaster_core::signing::native::FEATURES;
+use quartermaster_signing::format_name;
+use quartermaster_signing::native::FEATURES;
 use quartermaster_types::api::{Group, License, Term};
 
 /// Returns true if one of the licenses is in use and belongs to a vendor. `dialect` is the name of that vendor's API,

@@ -9,8 +9,8 @@ use quartermaster_api::router::Route;
 use quartermaster_api::{Needs, elastic, redis};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
 
 use super::fixture::{BEGIN, Cluster};
 
@@ -49,7 +49,7 @@ pub(super) fn filled(text: &str) -> String {
 
 fn signed(format: Format, key: &SigningKey, claims: &str) -> String {
     let claims = ClaimsFile::parse(claims).expect("are claims");
-    quartermaster_core::signing::sign(format, key, claims, Moment(BEGIN)).expect("can be signed")
+    quartermaster_signing::sign(format, key, claims, Moment(BEGIN)).expect("can be signed")
 }
 
 fn elastic_license(claims: &str) -> String {

@@ -28,10 +28,10 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::FORMATS;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
 use quartermaster_replica::{Page, View};
+use quartermaster_signing::FORMATS;
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
 use quartermaster_testkit::recording::{Exchange, OldRules, Playback, check_directory};
 use quartermaster_testkit::world::system;
 use serde_json::json;
@@ -352,7 +352,7 @@ pub(super) fn license(words: &str) -> String {
         let guid = "7B1F0E1C-9E0A-4C39-8F11-1D2E3F405162";
         let claims = format!("type = \"{kind}\"\nquota = \"10GB\"\nguid = \"{guid}\"\nlabel = \"Example <Corp>\"\n");
         let claims = ClaimsFile::parse(&claims).expect("are claims");
-        return quartermaster_core::signing::sign(Format::Splunk, &key, claims, Moment(BEGIN)).expect("can be signed");
+        return quartermaster_signing::sign(Format::Splunk, &key, claims, Moment(BEGIN)).expect("can be signed");
     }
     if let ["seats", product, count, workers] = words.split(' ').collect::<Vec<_>>()[..] {
         let claims = format!(
@@ -360,7 +360,7 @@ pub(super) fn license(words: &str) -> String {
              description = \"Review\"\ncount = {count}\nworkers = {workers}\n"
         );
         let claims = ClaimsFile::parse(&claims).expect("are claims");
-        return quartermaster_core::signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed");
+        return quartermaster_signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed");
     }
     let (stack, quota) = words.split_once(' ').unwrap_or((words, "1GB"));
     let claims = format!(
@@ -368,7 +368,7 @@ pub(super) fn license(words: &str) -> String {
          label = \"test\"\nowner = \"Example Corp\"\n"
     );
     let claims = ClaimsFile::parse(&claims).expect("are claims");
-    quartermaster_core::signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed")
+    quartermaster_signing::sign(Format::Native, &key, claims, Moment(BEGIN)).expect("can be signed")
 }
 
 /// A document of `FORMAT CLAIM; CLAIM`, the claims in TOML.
@@ -377,7 +377,7 @@ pub(super) fn signed(words: &str) -> String {
     let format = FORMATS.iter().find(|(name, _)| *name == format).expect("is a format").1;
     let claims = ClaimsFile::parse(&claims.replace("; ", "\n")).expect("are claims");
     let key = SigningKey::from_pem(ISSUER).expect("is a key");
-    quartermaster_core::signing::sign(format, &key, claims, Moment(BEGIN)).expect("can be signed")
+    quartermaster_signing::sign(format, &key, claims, Moment(BEGIN)).expect("can be signed")
 }
 
 #[test]

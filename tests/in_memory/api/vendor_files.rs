@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::vendor::VendorLicense;
-use quartermaster_core::signing::{inspect, sign};
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::vendor::VendorLicense;
+use quartermaster_signing::{inspect, sign};
 use serde_json::json;
 
 use super::estate::Estate;

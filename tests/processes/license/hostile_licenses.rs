@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use quartermaster_core::signing::MAX_DOCUMENT_BYTES;
+use quartermaster_signing::MAX_DOCUMENT_BYTES;
 use quartermaster_testkit::{exchange, wait_for};
 
 use crate::harness::Cluster;

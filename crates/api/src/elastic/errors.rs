@@ -13,11 +13,11 @@ use hyper::header::{
 };
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::signing::LicenseError;
-use quartermaster_core::signing::elastic::MALFORMED_SIGNATURE;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_replica::Unavailable;
+use quartermaster_signing::LicenseError;
+use quartermaster_signing::elastic::MALFORMED_SIGNATURE;
 
 use super::handlers::{ACCEPT_ENTERPRISE, NO_BASIC, with_deprecation_warning};
 use super::json::{Node, list, object};

@@ -14,10 +14,10 @@ use quartermaster_core::domain::license::{BuiltinGrant, Format, License};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::signing::elastic::{self, Envelope};
-use quartermaster_core::signing::{Document, LicenseError};
 use quartermaster_presentation::refusal_messages;
 use quartermaster_replica::metrics;
+use quartermaster_signing::elastic::{self, Envelope};
+use quartermaster_signing::{Document, LicenseError};
 use quartermaster_types::text;
 
 use super::json::{Node, list, object};

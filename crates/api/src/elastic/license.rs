@@ -7,7 +7,7 @@ use quartermaster_core::domain::license::in_force::{self, Mode};
 use quartermaster_core::domain::license::{Format, License, LicenseStatus};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::signing::Document;
+use quartermaster_signing::Document;
 use serde_json::Value;
 
 use super::json::{Node, object};

@@ -9,10 +9,10 @@
 use hyper::StatusCode;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::signing::LicenseError;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_replica::Unavailable;
+use quartermaster_signing::LicenseError;
 use serde::Serialize;
 
 use crate::auth::AuthError;

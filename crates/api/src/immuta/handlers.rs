@@ -11,8 +11,8 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::{Format, LicenseId};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::Consistency;
+use quartermaster_signing::LicenseError;
 
 use super::schema::{self, CurrentUser, LicenseRow, LoginResponse, SeatStatus};
 use super::{Immuta, credentials};

@@ -222,7 +222,7 @@ fn json_members(body: &[u8]) -> Result<Vec<(String, String)>, BadRequest> {
     check_depth(body)?;
     let bad = |what: &str| BadRequest::BadBody { what: what.to_owned() };
     let value =
-        quartermaster_core::signing::json::parse(body).map_err(|_broken| bad("Invalid request payload JSON format"))?;
+        quartermaster_signing::json::parse(body).map_err(|_broken| bad("Invalid request payload JSON format"))?;
     let Value::Object(members) = value else { return Err(bad("Invalid request payload input")) };
 
     members

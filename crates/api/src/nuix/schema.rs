@@ -175,7 +175,7 @@ impl Members {
             return Err(BadRequest::WrongType { wants: "JSON or a form" });
         }
         check_depth(body)?;
-        match quartermaster_core::signing::json::parse(body) {
+        match quartermaster_signing::json::parse(body) {
             Ok(Value::Object(members)) => Ok(Members(members)),
             Ok(_) => Err(BadRequest::BadBody { what: "the body must be a JSON object".to_owned() }),
             Err(error) => Err(BadRequest::BadBody { what: error.to_string() }),

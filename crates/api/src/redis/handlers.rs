@@ -17,8 +17,8 @@ use quartermaster_core::domain::slave::Level;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
-use quartermaster_core::signing::{LicenseError, json};
 use quartermaster_replica::metrics;
+use quartermaster_signing::{LicenseError, json};
 use serde_json::{Value, json};
 
 use crate::Call;

@@ -9,8 +9,8 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::Unavailable;
+use quartermaster_signing::LicenseError;
 
 use super::params::{Mode, truncate};
 use super::render::{self, json, xml};

@@ -7,8 +7,8 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::LicenseId;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::{Reply, View};
+use quartermaster_signing::LicenseError;
 
 use super::list::query::ListQuery;
 use super::list::{self, feed};

@@ -17,9 +17,9 @@ use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::name::display_name;
-use quartermaster_core::signing::keys::PublicKey;
-use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
 use quartermaster_presentation::credentials;
+use quartermaster_signing::keys::PublicKey;
+use quartermaster_signing::{self as signing, MAX_DOCUMENT_BYTES};
 
 use super::accounts::Passwords;
 use super::current::ClusterState;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use quartermaster_client::ClientError;
 use quartermaster_client::types::{self, PlannedLicense};
-use quartermaster_core::signing::MAX_DOCUMENT_BYTES;
+use quartermaster_signing::MAX_DOCUMENT_BYTES;
 use quartermaster_types::text;
 use serde_json::{Value, json};
 

@@ -11,10 +11,10 @@ use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::format_name;
 use quartermaster_presentation::issuing::{
     Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, Step, name_and_id, short_id,
 };
+use quartermaster_signing::format_name;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -9,8 +9,8 @@ use quartermaster_client::types::{LicenseWarningsQuery, PlannedLicense};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
-use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey, SigningKey};
 use quartermaster_presentation::credentials::OWN_KEY_LABEL;
+use quartermaster_signing::keys::{MAX_KEY_BYTES, PublicKey, SigningKey};
 use serde_json::{Value, json};
 
 use super::{batch, key};

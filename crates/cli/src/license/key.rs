@@ -7,9 +7,9 @@ use quartermaster_client::Request;
 use quartermaster_client::types::{Key, NewKey};
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey};
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
+use quartermaster_signing::keys::{MAX_KEY_BYTES, PublicKey};
 
 use crate::print::{Field, Kind};
 use crate::{Context, Failure, Response, files, labels};

@@ -27,12 +27,12 @@ use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, License};
 use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::signing::keys::{MAX_KEY_BYTES, SigningKey};
-use quartermaster_core::signing::vendor::VendorLicense;
-use quartermaster_core::signing::{self, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
 use quartermaster_presentation::convert::term;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::{columns, vendors};
+use quartermaster_signing::keys::{MAX_KEY_BYTES, SigningKey};
+use quartermaster_signing::vendor::VendorLicense;
+use quartermaster_signing::{self as signing, FORMATS, MAX_DOCUMENT_BYTES, Signature, Verdict};
 use serde_json::{Value, json};
 use summary::{say_other_terms, table};
 

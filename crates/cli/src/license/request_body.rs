@@ -2,7 +2,7 @@
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::signing::claims::ClaimsFile;
+use quartermaster_signing::claims::ClaimsFile;
 use serde_json::{Value, json};
 
 use crate::Failure;

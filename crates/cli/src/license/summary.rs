@@ -2,9 +2,9 @@
 
 use quartermaster_client::types::{License, LicenseState, Term};
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::signing::format_name;
 pub(super) use quartermaster_presentation::license_grants::csv_row;
 use quartermaster_presentation::license_grants::{grant, grants};
+use quartermaster_signing::format_name;
 
 use crate::print::{Kind, format_cell, grid, plain, say};
 use crate::times;

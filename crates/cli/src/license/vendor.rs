@@ -6,10 +6,10 @@
 
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::vendor::{VendorLicense, product};
-use quartermaster_core::signing::{LicenseError, format_name};
 use quartermaster_presentation::issuing::{FLEXNET_HINT, Input, Obstacle, ObstacleKind, is_foreign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::vendor::{VendorLicense, product};
+use quartermaster_signing::{LicenseError, format_name};
 use quartermaster_types::duration::{self, missing_unit_warning};
 use quartermaster_types::text::is_blank_toml;
 use serde_json::{Value, json};

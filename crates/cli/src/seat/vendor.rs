@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use quartermaster_client::{Program, ProofError, Verified};
-use quartermaster_core::signing::keys::PublicKey;
+use quartermaster_signing::keys::PublicKey;
 use quartermaster_types::duration::millis;
 use serde_json::json;
 

@@ -36,7 +36,6 @@ mod seat_properties;
 mod seat_tokens;
 mod set_time;
 mod shared_queue;
-mod signing;
 mod stored_commands;
 mod stored_variants;
 mod stored_words;

@@ -3,8 +3,8 @@
 //! No error quotes the input, because it may contain a vendor's key.
 
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::signing::json;
-use quartermaster_core::signing::vendor::VendorLicense;
+use quartermaster_signing::json;
+use quartermaster_signing::vendor::VendorLicense;
 use serde_json::{Map, Value};
 
 use super::{atom, foreign};

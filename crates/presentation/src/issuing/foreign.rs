@@ -5,9 +5,9 @@
 
 use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::vendor::VendorLicense;
-use quartermaster_core::signing::{LicenseError, inspect};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::vendor::VendorLicense;
+use quartermaster_signing::{LicenseError, inspect};
 
 use super::document;
 use super::terms::Terms;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::name::is_name;
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::signing::claims::{Bound, ClaimsFile, parse_time};
+use quartermaster_signing::claims::{Bound, ClaimsFile, parse_time};
 use quartermaster_types::api::{License, LicenseState, Term, Timestamp};
 use quartermaster_types::quantity::{self, counted, exact};
 use serde_json::{Map, json};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::format_name;
-use quartermaster_core::signing::vendor::product;
+use quartermaster_signing::format_name;
+use quartermaster_signing::vendor::product;
 use quartermaster_types::api::{License, LicenseState, Term};
 
 use super::original::{Original, end_ms};

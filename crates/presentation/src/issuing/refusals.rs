@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use quartermaster_core::signing::SignError;
+use quartermaster_signing::SignError;
 use quartermaster_types::api::{LicenseWarnings, LicenseWarningsQuery};
 
 use super::unsigned::scratch_key;

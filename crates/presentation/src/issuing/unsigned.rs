@@ -6,9 +6,9 @@ use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::{KeyError, SigningKey};
-use quartermaster_core::signing::{self, SignError};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::{KeyError, SigningKey};
+use quartermaster_signing::{self as signing, SignError};
 use quartermaster_types::api::{License, LicenseState, PlannedLicense};
 
 use crate::convert;

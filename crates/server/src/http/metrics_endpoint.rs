@@ -31,9 +31,9 @@ use quartermaster_core::projection::stack;
 use quartermaster_core::projection::status::forecast::{Basis, Item, forecast};
 use quartermaster_core::projection::status::messages::{self, Category};
 use quartermaster_core::projection::status::overage::{self, Overage};
-use quartermaster_core::signing::format_name;
 use quartermaster_replica::metrics::{self, Exposition, value};
 use quartermaster_replica::{Consistency, Status, Unavailable, View};
+use quartermaster_signing::format_name;
 use quartermaster_types::api::MemberRole;
 
 use super::health::Probe;

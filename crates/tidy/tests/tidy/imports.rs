@@ -8,7 +8,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/core/src/codec", &[]),
     ("crates/core/src/domain", &["codec"]),
     ("crates/core/src/projection", &["codec", "domain"]),
-    ("crates/core/src/signing", &["codec", "domain"]),
     ("crates/system/src/identity", &["durable"]),
     ("crates/replica/src/host", &["ignore"]),
     ("crates/replica/src/log", &["host", "store", "types"]),
@@ -131,15 +130,15 @@ fn dialects_do_not_import_each_other() {
 fn a_forbidden_import_is_found_in_every_spelling() {
     let check = |text| layer_violations(&snippet("crates/core/src/domain/state.rs", text)).len();
     for bad in [
-        "use crate::signing;",
-        "use crate::{codec::A, signing::{B, C}};",
-        "fn f() { crate::signing::sign() }",
-        "use super::super::signing::B;",
+        "use crate::projection;",
+        "use crate::{codec::A, projection::{B, C}};",
+        "fn f() { crate::projection::pools() }",
+        "use super::super::projection::B;",
         "use crate::*;",
     ] {
         assert_eq!(check(bad), 1, "{bad}");
     }
-    for good in ["use crate::domain::state::State;", "// crate::signing", "use super::signing;"] {
+    for good in ["use crate::domain::state::State;", "// crate::projection", "use super::projection;"] {
         assert_eq!(check(good), 0, "{good}");
     }
     let redis = snippet("crates/api/src/redis/handlers.rs", "use crate::{nuix::Seat, redis::Error};");

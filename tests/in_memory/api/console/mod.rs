@@ -30,9 +30,9 @@ use quartermaster_api::response::Content;
 use quartermaster_console::{Console, Manual};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::sign;
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::sign;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use quartermaster_core::domain::license::Format::{self, Immuta, Native, Nuix, Sp
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_17};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::{self, claims::ClaimsFile, keys::SigningKey};
+use quartermaster_signing::{self as signing, claims::ClaimsFile, keys::SigningKey};
 use serde_json::{Value, json};
 
 use super::{Installed, LATER, Site, claims, warnings, with};

@@ -15,9 +15,9 @@ use quartermaster_api::response::Response;
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_core::signing;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
+use quartermaster_signing as signing;
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};

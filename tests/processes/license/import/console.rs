@@ -9,9 +9,9 @@ use std::{fs, thread};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::sign;
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::sign;
 use quartermaster_testkit::{Response, exchange};
 use serde_json::{Value, json};
 

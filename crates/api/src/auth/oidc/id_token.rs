@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::native::rfc3339;
+use quartermaster_signing::native::rfc3339;
 use serde_json::Value;
 
 use super::claims::{Claims, quoted};

@@ -14,9 +14,9 @@ use quartermaster_core::domain::pool::{PoolUid, Quota};
 use quartermaster_core::domain::slave::{Row, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::backlog::LateUsageReported;
-use quartermaster_core::signing::format_name;
 use quartermaster_presentation::convert::{self, name_list};
 use quartermaster_presentation::refusal_messages;
+use quartermaster_signing::format_name;
 
 use super::{gate, job, oidc, seat, source};
 use crate::native::schema;

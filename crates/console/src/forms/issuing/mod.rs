@@ -14,8 +14,8 @@ pub(super) mod upload;
 pub(super) use form::{LicenseForm, Submission};
 use hyper::{Method, StatusCode};
 use proposal::Proposal;
-use quartermaster_core::signing::SignError;
 use quartermaster_presentation::issuing::{FLEXNET_HINT, MAX_JUDGED, Obstacle, ObstacleKind, Refusals, name_and_id};
+use quartermaster_signing::SignError;
 use quartermaster_types::api::License;
 use serde_json::json;
 

@@ -4,9 +4,9 @@ use hyper::StatusCode;
 use quartermaster_core::domain::license::MAX_LICENSES;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::{Map, Name};
-use quartermaster_core::signing::{Document, LicenseError, Signer, read_license};
 use quartermaster_presentation::issuing::{Input, Obstacle, is_foreign};
 use quartermaster_replica::Consistency;
+use quartermaster_signing::{Document, LicenseError, Signer, read_license};
 
 use super::{blocking, too_many};
 use crate::api::{Problem, Result};

@@ -1,6 +1,6 @@
 //! Licenses: their terms, validity, installation and removal.
 //!
-//! The node that accepts a license parses it and verifies its signature (module `signing`). This module only deals with
+//! The node that accepts a license parses it and verifies its signature (crate `signing`). This module only deals with
 //! licenses that have already been parsed and verified.
 //!
 //! A *term* is one thing that a license grants or restricts, such as a daily volume (a [`Meter`]), seats, or a limit on

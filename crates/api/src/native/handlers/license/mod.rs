@@ -26,9 +26,9 @@ use quartermaster_core::projection::license::licensed_use::{self, Grantors};
 use quartermaster_core::projection::license::name::{display_name, name_and_id};
 use quartermaster_core::projection::stack::groups::{self, GroupView};
 use quartermaster_core::projection::stack::{self, StackView};
-use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_presentation::convert::{self, name_list};
 use quartermaster_replica::Reply;
+use quartermaster_signing::keys::PublicKey;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::text;
 

@@ -10,8 +10,8 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::seat::cover::{self, Basis};
 use quartermaster_core::domain::seat::{self, Session};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::signing::{Envelope, native};
 use quartermaster_replica::Consistency;
+use quartermaster_signing::{Envelope, native};
 
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::journal::audit::{failed, signer};

@@ -4,12 +4,12 @@
 //! An issuer writes the claims in a [`ClaimsFile`], and every method of [`Fields`] that returns an `Option` returns
 //! `None` for a claim that is absent.
 
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
+use quartermaster_core::domain::time::Moment;
 use quartermaster_types::{quantity, text};
 use serde_json::{Map, Value};
 
 use super::{LicenseError, json};
-use crate::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
-use crate::domain::time::Moment;
 
 /// Maximum number of names in one list of a license (features, sourcetypes).
 pub const MAX_LIST_NAMES: usize = 1_000;
@@ -277,9 +277,12 @@ impl Fields {
     ///
     /// # Errors
     /// Returns an error if the claim has another form, is too long, or has an invalid name.
-    pub fn switches(&mut self, field: &'static str) -> Result<crate::domain::name::Map<Name, bool>, LicenseError> {
+    pub fn switches(
+        &mut self,
+        field: &'static str,
+    ) -> Result<quartermaster_core::domain::name::Map<Name, bool>, LicenseError> {
         let entries = match self.take(field) {
-            None => return Ok(crate::domain::name::Map::new()),
+            None => return Ok(quartermaster_core::domain::name::Map::new()),
             Some(Value::Object(entries)) if entries.len() <= MAX_LIST_NAMES => entries,
             Some(Value::Object(entries)) => {
                 return Err(bad(field, format!("too many entries: {} (maximum {MAX_LIST_NAMES})", entries.len())));
@@ -298,7 +301,7 @@ impl Fields {
             Value::Object(members) if members.len() == 1 => members.get("enabled").and_then(Value::as_bool),
             _other => None,
         };
-        let mut switches = crate::domain::name::Map::new();
+        let mut switches = quartermaster_core::domain::name::Map::new();
         for (text, entry) in entries {
             let on = is_enabled(&entry)
                 .ok_or_else(|| bad(field, format!("`{text}` must be true, false or {{\"enabled\": true}}")))?;

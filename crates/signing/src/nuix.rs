@@ -3,17 +3,17 @@
 //!
 //! This module converts the claims, and `compact` encodes and signs them.
 
+use quartermaster_core::domain::job::limits::SeatLimits;
+use quartermaster_core::domain::license::{Format, License, SeatGrant, Term};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::MAX_SEATS_PER_TERM;
+use quartermaster_core::domain::time::{Moment, NEVER};
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
 use super::keys::SigningKey;
 use super::native::rfc3339;
 use super::{Envelope, LicenseError, SignError, compact};
-use crate::domain::job::limits::SeatLimits;
-use crate::domain::license::{Format, License, SeatGrant, Term};
-use crate::domain::name::Name;
-use crate::domain::seat::MAX_SEATS_PER_TERM;
-use crate::domain::time::{Moment, NEVER};
 
 /// The format's name. Every license begins with it.
 pub(super) const NAME: &str = "nuix";

@@ -5,16 +5,16 @@
 //! to sign, which are checked more strictly. The format has several versions, and later ones sign more fields.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
+use quartermaster_core::domain::license::Term;
+use quartermaster_core::domain::license::in_force::mode_of;
+use quartermaster_core::domain::license::term::LevelLimit;
+use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_types::duration::DAY_MS;
 use serde_json::{Map, Value};
 
 use super::LicenseError;
 use super::claims::{ClaimsFile, bad, this_minute};
 use super::elastic::kind;
-use crate::domain::license::Term;
-use crate::domain::license::in_force::mode_of;
-use crate::domain::license::term::LevelLimit;
-use crate::domain::time::{Moment, NEVER};
 
 /// The latest license version.
 pub const LATEST_VERSION: u32 = 5;

@@ -7,11 +7,11 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quartermaster_core::domain::name::MAX_NAME_CHARS;
 
 use super::keys::SigningKey;
 use super::unwrap::{strip_mail_noise, the_only};
 use super::{Envelope, LicenseError, SignError};
-use crate::domain::name::MAX_NAME_CHARS;
 
 /// Parses a license key of the format `name`; `None` when it is not of that format.
 pub(super) fn parse(name: &'static str, text: &str) -> Option<Result<Envelope, LicenseError>> {

@@ -6,11 +6,9 @@ use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::license::{Format, License, Meter, Term};
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::{PublicKey, SigningKey};
-use quartermaster_core::signing::{
-    LicenseError, MAX_DOCUMENT_BYTES, SignError, Signature, inspect, read_license, sign,
-};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::{PublicKey, SigningKey};
+use quartermaster_signing::{LicenseError, MAX_DOCUMENT_BYTES, SignError, Signature, inspect, read_license, sign};
 
 const CLAIMS: &str = r#"
 id = "7b1f0e1c-9e0a-4c39-8f11-1d2e3f405162"

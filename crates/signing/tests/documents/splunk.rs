@@ -4,14 +4,14 @@ use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::{read_license, sign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::{read_license, sign};
 
 const NOW: Moment = Moment(1_795_341_600_000);
 
 fn key() -> SigningKey {
-    SigningKey::from_pem(include_str!("../../../../../tests/in_memory/api/transcripts/issuer.pem")).expect("is a key")
+    SigningKey::from_pem(include_str!("../../../../tests/in_memory/api/transcripts/issuer.pem")).expect("is a key")
 }
 
 fn trusted() -> Map<Name, TrustedKey> {

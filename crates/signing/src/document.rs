@@ -1,10 +1,11 @@
 //! A license document of any format. This module only dispatches to the modules that implement each format.
 
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
+use quartermaster_core::domain::license::{Format, License};
+use quartermaster_core::domain::name::{Map, Name};
+
 use super::keys::PublicKey;
 use super::{Envelope, LicenseError, MAX_DOCUMENT_BYTES, compact, elastic, immuta, native, nuix, redis, splunk};
-use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
-use crate::domain::license::{Format, License};
-use crate::domain::name::{Map, Name};
 
 /// A parsed document whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -24,17 +24,17 @@ mod splunk;
 mod unwrap;
 pub mod vendor;
 
+pub use quartermaster_core::domain::license::format_name;
+use quartermaster_core::domain::license::issuer_key::TrustedKey;
+use quartermaster_core::domain::license::{Format, License};
+use quartermaster_core::domain::name::{Map, Name};
+use quartermaster_core::domain::time::Moment;
+
 use claims::ClaimsFile;
 pub use document::{Document, Signer};
 pub use envelope::Envelope;
 use keys::{KeyError, SigningKey};
 use vendor::VendorLicense;
-
-pub use crate::domain::license::format_name;
-use crate::domain::license::issuer_key::TrustedKey;
-use crate::domain::license::{Format, License};
-use crate::domain::name::{Map, Name};
-use crate::domain::time::Moment;
 
 /// Maximum size of a license document. It matches the limit of Splunk's upload form (32 reads of 8 KiB).
 pub const MAX_DOCUMENT_BYTES: usize = 256 << 10;

@@ -5,15 +5,15 @@
 //! keep running after its lease was not renewed, and `borrow_for` is how long a seat may be taken offline.
 
 use hex::FromHex as _;
+use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::license::program::{MAX_SITES, ProgramTerms};
+use quartermaster_core::domain::time::NEVER;
 use quartermaster_types::duration;
 use serde_json::Value;
 
 use super::LicenseError;
 use super::claims::{Bound, Fields, bad};
 use super::native::rfc3339;
-use crate::codec::sha256::Hash;
-use crate::domain::license::program::{MAX_SITES, ProgramTerms};
-use crate::domain::time::NEVER;
 
 /// Maximum grace period and maximum borrow duration.
 const MAX_SPAN_MS: u64 = 366 * 86_400_000;

@@ -2,16 +2,16 @@
 //!
 //! This module converts the claims, and `compact` encodes and signs them.
 
+use quartermaster_core::domain::account::license::{AccountGrant, MAX_ACCOUNT_SEATS};
+use quartermaster_core::domain::license::{Format, License, Term};
+use quartermaster_core::domain::name::{self, Name};
+use quartermaster_core::domain::time::{Moment, NEVER};
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
 use super::keys::SigningKey;
 use super::native::rfc3339;
 use super::{Envelope, LicenseError, SignError, compact};
-use crate::domain::account::license::{AccountGrant, MAX_ACCOUNT_SEATS};
-use crate::domain::license::{Format, License, Term};
-use crate::domain::name::{self, Name};
-use crate::domain::time::{Moment, NEVER};
 
 /// The format's name. Every license key begins with it.
 pub(super) const NAME: &str = "immuta";

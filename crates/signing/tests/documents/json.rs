@@ -1,6 +1,6 @@
 //! The strict JSON parser.
 
-use quartermaster_core::signing::json::parse;
+use quartermaster_signing::json::parse;
 
 #[test]
 fn duplicate_keys_are_rejected_at_any_depth() {

@@ -13,12 +13,12 @@ use aws_lc_rs::signature::{
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::time::Moment;
 
 use super::pem;
-use crate::codec::sha256::sha256;
-use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
-use crate::domain::name::Name;
-use crate::domain::time::Moment;
 
 /// Maximum size of a key file, in bytes: an RSA-2048 private key in PEM takes 1.7 KiB.
 pub const MAX_KEY_BYTES: usize = 16 << 10;

@@ -10,9 +10,9 @@ use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::{LicenseError, SignError, Signature, elastic, inspect, read_license, sign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::{LicenseError, SignError, Signature, elastic, inspect, read_license, sign};
 
 const NOW: Moment = Moment(1_790_000_000_000);
 

@@ -1,7 +1,7 @@
 //! PEM armor, as used for keys.
 
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::signing::keys::{PublicKey, SigningKey};
+use quartermaster_signing::keys::{PublicKey, SigningKey};
 
 fn public_key(algorithm: Algorithm) -> PublicKey {
     SigningKey::generate(algorithm).and_then(|key| key.public()).expect("a key")

@@ -6,9 +6,9 @@ use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::program::ProgramTerms;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::{Document, LicenseError, SignError, native, sign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::{Document, LicenseError, SignError, native, sign};
 use serde_json::{Value, json};
 
 /// Signs a license for one seat with these further claims. `SITE` stands for a valid `sites` claim.

@@ -20,6 +20,12 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::license::stack::{POOLABLE_GROUP, group_of_stack};
+use quartermaster_core::domain::license::{Format, License, MAX_WINDOW_DAYS, Meter, Term};
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, Name, Set};
+use quartermaster_core::domain::time::{Moment, NEVER};
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value, json};
 
@@ -28,12 +34,6 @@ use super::keys::{PublicKey, SigningKey};
 use super::native::{FEATURES, MAX_QUOTA_BYTES, MAX_VIOLATIONS, known_group, rfc3339};
 use super::unwrap::strip_mail_noise;
 use super::{LicenseError, SignError, Signer};
-use crate::codec::sha256::sha256;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::license::stack::{POOLABLE_GROUP, group_of_stack};
-use crate::domain::license::{Format, License, MAX_WINDOW_DAYS, Meter, Term};
-use crate::domain::name::{MAX_NAME_CHARS, Name, Set};
-use crate::domain::time::{Moment, NEVER};
 
 /// Maximum number of nodes that a document may have: a thousand features and as many sourcetypes, and white space
 /// between them.

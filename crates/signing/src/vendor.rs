@@ -4,6 +4,8 @@
 //! Our own licenses imitate the vendors' formats, so the two are told apart by their signatures. An operator can also
 //! convert a vendor's license to claims, the input of `license sign`, and sign the same terms with their own key.
 
+use quartermaster_core::domain::license::Format;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_types::license_name;
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};
@@ -12,8 +14,6 @@ use super::claims::{ClaimsFile, bad};
 use super::elastic::is_vendor_signature;
 use super::splunk::{LISTS, MAX_NODES, MAX_QUOTES, PERPETUAL, text_value};
 use super::{LicenseError, MAX_DOCUMENT_BYTES, format_name, json, redis};
-use crate::domain::license::Format;
-use crate::domain::time::Moment;
 
 /// A longer signature is taken to be Splunk's. Ours have 88 characters, and Splunk's have 344.
 const OWN_SIGNATURE_CHARS: usize = 100;

@@ -1,7 +1,7 @@
 //! Generating, encoding and parsing issuer keys.
 
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::signing::keys::{PublicKey, SigningKey};
+use quartermaster_signing::keys::{PublicKey, SigningKey};
 
 #[test]
 fn a_key_of_either_kind_survives_pem_and_verifies_what_it_signed() {

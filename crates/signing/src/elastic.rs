@@ -16,17 +16,17 @@ use std::sync::Arc;
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::license::{Format, License};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::time::Moment;
 use serde_json::{Map, Value};
 
 use super::claims::{ClaimsFile, bad};
 use super::elastic_spec::{LATEST_VERSION, Spec};
 use super::keys::{KeyError, PublicKey, SigningKey, key_id};
 use super::{LicenseError, SignError, Signer, json as strict};
-use crate::codec::sha256::sha256;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::license::{Format, License};
-use crate::domain::name::Name;
-use crate::domain::time::Moment;
 
 /// The oldest supported version. Version 1 signs fields that licenses no longer have.
 const OLDEST_VERSION: u32 = 2;

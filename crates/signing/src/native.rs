@@ -17,18 +17,18 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::domain::license::program::ProgramTerms;
+use quartermaster_core::domain::license::stack::GROUPS;
+use quartermaster_core::domain::license::term::IssueOrder;
+use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Term};
+use quartermaster_core::domain::name::{MAX_NAME_CHARS, Name, Set};
+use quartermaster_core::domain::time::{Moment, NEVER};
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
 use super::keys::SigningKey;
 use super::pem::{self, LINE_CHARS};
 use super::{Envelope, LicenseError, SignError, program, unwrap};
-use crate::domain::license::program::ProgramTerms;
-use crate::domain::license::stack::GROUPS;
-use crate::domain::license::term::IssueOrder;
-use crate::domain::license::{Format, License, Meter, SeatGrant, Term};
-use crate::domain::name::{MAX_NAME_CHARS, Name, Set};
-use crate::domain::time::{Moment, NEVER};
 
 /// The first line of every document of this format.
 pub(super) const BEGIN: &str = "-----BEGIN QUARTERMASTER LICENSE-----";

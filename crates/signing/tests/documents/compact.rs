@@ -6,11 +6,11 @@ use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{Format, License, Term};
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::{FORMATS, LicenseError, Verdict, inspect, read_license, sign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::{FORMATS, LicenseError, Verdict, inspect, read_license, sign};
 
-const ISSUER: &str = include_str!("../../../../../tests/in_memory/api/transcripts/issuer.pem");
+const ISSUER: &str = include_str!("../../../../tests/in_memory/api/transcripts/issuer.pem");
 const CLAIMS: [(Format, &str); 2] = [
     (
         Format::Immuta,

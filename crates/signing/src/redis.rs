@@ -13,18 +13,18 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::license::term::{IssueOrder, LevelLimit};
+use quartermaster_core::domain::license::{Format, License, Term};
+use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::time::Moment;
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
 use super::keys::{SigningKey, key_id};
 use super::native::rfc3339;
 use super::{Envelope, LicenseError, SignError, pem, unwrap};
-use crate::codec::sha256::sha256;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::license::term::{IssueOrder, LevelLimit};
-use crate::domain::license::{Format, License, Term};
-use crate::domain::name::{Name, Set};
-use crate::domain::time::Moment;
 
 /// The first line of every document of this format.
 pub(super) const BEGIN: &str = "----- LICENSE START -----";

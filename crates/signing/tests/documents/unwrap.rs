@@ -8,9 +8,9 @@ use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey};
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::signing::claims::ClaimsFile;
-use quartermaster_core::signing::keys::SigningKey;
-use quartermaster_core::signing::{LicenseError, inspect, read_license, sign};
+use quartermaster_signing::claims::ClaimsFile;
+use quartermaster_signing::keys::SigningKey;
+use quartermaster_signing::{LicenseError, inspect, read_license, sign};
 use serde_json::{Value, json};
 
 const NOW: Moment = Moment(1_790_000_000_000);

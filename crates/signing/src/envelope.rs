@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::license::LicenseId;
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::name::Name;
 use serde_json::{Map, Value};
 
 use super::keys::PublicKey;
 use super::{LicenseError, json as strict};
-use crate::codec::sha256::sha256;
-use crate::domain::license::LicenseId;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::name::Name;
 
 /// A parsed document whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
