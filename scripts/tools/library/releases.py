@@ -9,7 +9,7 @@ from library.customer import PUBLIC_KEY, Customer
 def test_the_program_of_the_latest_release_runs(customer: Customer) -> None:
     customer.license()
     customer.set_rules(borrow_seats=1)
-    source = ROOT / "tests/released/0.14/program.py"
+    source = ROOT / "tests/released/0.15/program.py"
     program = customer.spawn("proofs", customer.home / "program.log", source, customer.name, PUBLIC_KEY)
 
     for activity in ("computing", "idle"):

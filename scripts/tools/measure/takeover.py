@@ -14,20 +14,7 @@ from testkit.node import current_binary
 from testkit.process import run
 from testkit.tool import run_main, temp_dir
 
-STANDBY_HOST = "127.0.0.4"
 BATCH = 100
-
-
-def add_standby(cluster: Cluster[Member], ports: list[int]) -> Member:
-    nodes = cluster.home / "nodes"
-    folders = ["--operator-dir", cluster.ca.parent, "--out-dir", nodes]
-    cluster.command("cluster", "prepare", "--standby", STANDBY_HOST, *folders, "--api-port", ports[0], "--peer-port", ports[1])
-
-    standby = cluster.new_member()
-    standby.flags += ("--prepared", nodes / f"{STANDBY_HOST}.node")
-    standby.listen_on(STANDBY_HOST, ports)
-    standby.start()
-    return standby
 
 
 def report(node: Member, slaves: int) -> None:
@@ -79,7 +66,7 @@ def measure(home: Path, slaves: int) -> dict[str, float]:
         cluster.form_prepared(ports)
         cluster.install_licenses(LARGE_LICENSE)
         voters = [*cluster.members]
-        standby = add_standby(cluster, ports)
+        standby = cluster.add_standby(ports)
 
         report(voters[0], slaves)
         wait_until("the standby has all reports", lambda: used_bytes(standby) == slaves)

@@ -16,7 +16,7 @@ from testkit.tool import run_main
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
 EXAMPLES = ROOT / "tests/chart"
-RELEASES = ("0.3", "0.14")
+RELEASES = ("0.3", "0.15")
 """The first chart and the latest. With `--reuse-values`, a site that began with the first still lacks every later value."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")
 INVALID = {

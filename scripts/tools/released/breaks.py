@@ -14,11 +14,7 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS: list[Break] = [
-    Break(r"openapi: /api/v1/backup: .*x-needs-right", "is told of that permission, instead of the three earlier ones"),
-    Break(r".*GET /api/v1/statement\b.*: \.tasks\[\d+\]\.steps", "tasks offer the same remedies as the console"),
-    Break(r"commands: .*journal tail\.Options\.--lines\.default", "lists every matching record, instead of the latest 20"),
-]
+BREAKS: list[Break] = []
 
 
 def find(difference: str) -> Break | None:

@@ -34,7 +34,10 @@ from released import (
     rules_16,
     rules_17,
     rules_18,
+    rules_19,
+    standby,
     surface,
+    upgraded,
     user_files,
 )
 from released.answers import response_differences
@@ -124,6 +127,14 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
             if release >= (0, 14):
                 unpack(directory / "learner.tar.gz", Path(folder))
                 learner.check(verdict.expect, binary, Path(folder))
+            if release >= (0, 15):
+                unpack(directory / "standby.tar.gz", Path(folder))
+                standby.check(verdict.expect, binary, Path(folder))
+
+    if release >= (0, 15):
+        with open_fixture(binary, directory, upgraded.DELAY_SECONDS, ("upgraded",)) as fixture:
+            check_digest(verdict, "the journal that two releases wrote", fixture, "upgraded.json")
+            check_finalizing(verdict, fixture)
 
 
 def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
@@ -137,7 +148,9 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
             if finalize:
                 verdict.subject += "after finalizing: "
                 client.command(0, "cluster", "upgrade", "--finalize", "--yes")
-            # These come first, because the other checks replace the vendors' licenses.
+            if release >= (0, 15):
+                rules_19.check(verdict.expect, client)
+            # These come early, because the other checks replace the vendors' licenses.
             if release >= (0, 14):
                 rules_18.check(verdict.expect, client)
             if release >= (0, 13):
@@ -241,9 +254,14 @@ def check_seventh_day(verdict: Verdict, fixture: RunningFixture) -> None:
     """Checks that a node that has counted seven days finalizes its upgrade as it starts, unless its setting holds that."""
     node = fixture.node
     client = Client(node, fixture.home)
+    cluster = client.call(200, "GET", "/api/v1/cluster")
+    before = cluster["rules"]
+    if before == cluster["members"][0]["newest_rules"]:
+        # This is the release itself, which has no upgrade to finalize.
+        return
+
     count = node.data / "running-time"
     wait_until("the node has saved its running time", count.exists)
-    before = client.call(200, "GET", "/api/v1/cluster")["rules"]
 
     def restart_after(days: int, *flags: str) -> None:
         node.stop()
@@ -294,13 +312,17 @@ def check_rescue(verdict: Verdict, fixture: RunningFixture, directory: Path) -> 
     check_newest_rules(verdict, "after a rescue", client)
 
 
+def check_digest(verdict: Verdict, description: str, fixture: RunningFixture, file: str) -> None:
+    """Checks that the journal has the digest that the release has saved in a file."""
+    expected = json.loads((fixture.home / file).read_text(encoding="utf-8"))
+    found = Client(fixture.node, fixture.home).call(200, "GET", f"/api/v1/journal/digest?seq={expected['seq']}")
+    verdict.expect(description, expected, found)
+
+
 def check_killed_node(verdict: Verdict, fixture: RunningFixture) -> None:
     """Checks that a node that was killed while it ran the release still has every acknowledged write."""
+    check_digest(verdict, "the journal of a killed node", fixture, "killed.json")
     client = Client(fixture.node, fixture.home)
-    expected = json.loads((fixture.home / "killed.json").read_text(encoding="utf-8"))
-    verdict.expect(
-        "the journal of a killed node", expected, client.call(200, "GET", f"/api/v1/journal/digest?seq={expected['seq']}")
-    )
     verdict.expect("reports of a killed node", 20_100, client.call(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
 
 

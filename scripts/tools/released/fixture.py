@@ -33,8 +33,13 @@ from released import (
     rules_16,
     rules_17,
     rules_18,
+    rules_19,
+    standby,
+    upgraded,
     user_files,
 )
+from released.opened import open_fixture
+from released.versions import FIXTURES, version_of
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
 """The start of the history. It is chosen to include the day that has only 23 hours in Europe/Berlin."""
@@ -115,6 +120,12 @@ def pack(archive: Path, folder: Path, names: tuple[str, ...]) -> None:
 def make(binary: Path, out: Path) -> list[questions.Question]:
     """Writes the archives and the time at which to open them. Returns the requests to record."""
     out.mkdir(parents=True, exist_ok=True)
+    previous = [directory for directory in FIXTURES if version_of(directory) < version_of(out)][-1]
+    with open_fixture(binary, previous, archives=("node",)) as fixture:
+        upgraded.write(fixture)
+        fixture.node.stop()
+        pack(out / "upgraded.tar.gz", fixture.home, (*NODE_FILES, "upgraded.json"))
+
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
         clock = Clock(home / "clock", prelude.BEGIN)
@@ -124,6 +135,8 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
         pack(out / "pair.tar.gz", home, (pair.FOLDER,))
         learner.make(binary, home)
         pack(out / "learner.tar.gz", home, (learner.FOLDER,))
+        standby.make(binary, home)
+        pack(out / "standby.tar.gz", home, (standby.FOLDER,))
 
         node = Node(binary, home / "node", home / "node.log", clock, flags)
         client = Client(node, home)
@@ -180,6 +193,7 @@ def run_history(client: Client) -> list[questions.Question]:
         requests += rules_16.finish(client)
         requests += rules_17.finish(client)
         requests += rules_18.finish(client)
+        requests += rules_19.finish(client)
         requests += rules_12.finish(client)
         requests += rules_11.finish(client)
         requests += rules_10.finish(client)

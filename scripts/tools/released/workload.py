@@ -18,6 +18,7 @@ from released import (
     rules_12,
     rules_13,
     rules_14,
+    rules_19,
     settled_days,
     shared_queue,
     short_leases,
@@ -117,11 +118,14 @@ class Workload:
         self.move_usage(client)
         self.settle_days(client)
         self.renew_in_advance(client)
+        self.review_days(client)
+        self.use_renewing_token(client)
 
         # The latest release may still have the rules of the one before.
-        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 18:
-            self.review_days(client)
-            self.use_renewing_token(client)
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 19:
+            client.call(200, "PUT", f"/api/v1/roles/saver-{self.rounds}", {"rights": ["save_backups"]})
+            rules_19.change_key(client, "enterprise", self.rounds, f"key-{self.rounds}")
+            self.mark_standby(client)
         client.check()
 
         for node in self.cluster.members:
@@ -260,6 +264,12 @@ class Workload:
         request = {"user": "nightly", "renewing": True, "restricted": True}
         client.add_token("renewing", client.call(201, "POST", "/api/v1/tokens", request).get("token", ""))
         client.call(200, "GET", "/api/v1/whoami", who="renewing")
+
+    def mark_standby(self, client: Client) -> None:
+        """Creates the ticket of a standby. Every other one stays, so that checkpoints and backups have its mark."""
+        ticket = client.call(201, "POST", "/api/v1/cluster/tickets", {"secret_hash": f"{self.rounds:064}", "standby": True})
+        if self.rounds % 2 == 0:
+            client.call(204, "DELETE", f"/api/v1/cluster/tickets/{ticket.get('node')}")
 
     def renew_in_advance(self, client: Client) -> None:
         """Installs a license that begins in a later year than that of the previous round."""

@@ -18,6 +18,7 @@ from testkit.web import Response, basic_auth, request
 LARGE_LICENSE = {"label": "Large", "quota": "10TB"}
 # Prepared nodes all use the same ports, so each needs its own address.
 PREPARED_HOSTS = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
+STANDBY_HOST = "127.0.0.4"
 
 
 class Member(Node):
@@ -152,6 +153,18 @@ class Cluster(Generic[M]):
     def add_voter(self, seconds: float = TIMEOUT_SECONDS) -> M:
         member = self.add_learner(seconds)
         self.command("cluster", "promote", member.id)
+        return member
+
+    def add_standby(self, ports: Sequence[int]) -> M:
+        nodes = self.home / "nodes"
+        folders = ["--operator-dir", self.ca.parent, "--out-dir", nodes]
+        self.command("cluster", "prepare", "--standby", STANDBY_HOST, *folders, "--api-port", ports[0], "--peer-port", ports[1])
+
+        member = self.new_member()
+        member.name = STANDBY_HOST
+        member.flags += ("--prepared", nodes / f"{STANDBY_HOST}.node")
+        member.listen_on(STANDBY_HOST, ports)
+        member.start()
         return member
 
     def sign_in(self) -> None:

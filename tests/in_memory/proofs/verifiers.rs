@@ -21,7 +21,7 @@ impl Verifiers {
     pub(super) fn start() -> Verifiers {
         let python = Command::new("python3")
             .args(format!("scripts/tools/checks/verify_proofs.py {ISSUER}"))
-            .args("examples/verify_proof.py tests/released/0.14/verify_proof.py")
+            .args("examples/verify_proof.py tests/released/0.15/verify_proof.py")
             .env("PYTHONPATH", client_library("cryptography-51.0.1"))
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())

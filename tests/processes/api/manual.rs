@@ -95,7 +95,7 @@ fn the_files_for_monitoring_can_be_downloaded() {
 #[test]
 fn the_addresses_of_the_latest_release_lead_to_their_text() {
     let mut reader = Reader::new();
-    for link in include_str!("../../released/0.14/links.txt").lines() {
+    for link in include_str!("../../released/0.15/links.txt").lines() {
         reader.open(&address_of(link));
     }
 }

@@ -2,7 +2,7 @@
 
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[expect(clippy::unneeded_wildcard_pattern, reason = "the program names the fields that it relies on")]
-#[path = "../../released/0.14/client.rs"]
+#[path = "../../released/0.15/client.rs"]
 mod program;
 
 use std::fs;

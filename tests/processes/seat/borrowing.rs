@@ -87,7 +87,7 @@ fn the_example_and_its_released_copy_accept_the_saved_file() {
 
     let cluster = with_laptop();
     cluster.run("seat borrow laptop --for 48h --out laptop.proof").succeeds();
-    for folder in ["examples", "tests/released/0.14"] {
+    for folder in ["examples", "tests/released/0.15"] {
         Command::new("python3")
             .arg(format!("{}/{folder}/verify_proof.py", env!("CARGO_MANIFEST_DIR")))
             .arg(cluster.path("laptop.proof"))

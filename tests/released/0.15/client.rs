@@ -1,4 +1,4 @@
-//! A program that uses `quartermaster::client` as version 0.14 offers it. It must keep compiling and working.
+//! A program that uses `quartermaster::client` as version 0.15 offers it. It must keep compiling and working.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -358,6 +358,8 @@ async fn corrections(client: &Client) -> Result {
     assert_eq!((day.day, day.slave.as_str(), day.pool.as_deref(), &day.moved_to), (today, SLAVE, Some(NAME), &None));
     assert_eq!((day.reported_bytes, day.bytes, &day.warning), (200, 80, &Some(CorrectedWarning::Avoided)));
     assert_eq!(corrected.adjustments.len(), 1);
+    let bill: &types::BilledDay = &corrected.pools[0];
+    assert_eq!((bill.day, bill.pool.as_deref(), bill.before_bytes, bill.bytes), (today, Some(NAME), 170, 50));
 
     let statement = client.statement(Period::Since(today), &StatementScope::All, None).await?;
     assert!(statement.pools.iter().any(|pool| pool.name.as_deref() == Some(NAME) && pool.used_bytes == 50));
@@ -427,6 +429,16 @@ async fn closing(client: &Client, open: &types::Statement, missing: &types::Miss
     let estimates: &[types::OpenEstimate] = &open.open_estimates;
     let mut steps = open.tasks.iter().flat_map(|task: &types::ClosingTask| &task.steps);
     assert!(estimates.is_empty() && steps.any(|step: &types::ClosingStep| step.command == missing.settle_with));
+    assert!(open.tasks.len() <= types::ClosingTask::MAX_LISTED);
+
+    let entry: &types::OpenEntry = open.entries.first().ok_or("no open entry")?;
+    assert_eq!(
+        (entry.slave.as_str(), entry.pool.as_deref(), &entry.kind),
+        (SLAVE, Some(NAME), &types::LossKind::Unreadable)
+    );
+    assert!(entry.from <= entry.to && entry.cause.contains(LOG));
+    let accepts = |remedy: &types::EntryRemedy| remedy.action == types::RemedyAction::Accept && remedy.bytes.is_none();
+    assert!(entry.remedies.iter().any(accepts));
 
     let client = client.clone().with_reason("the disk was lost")?;
     let mut decision = types::NewAdjustment::new(missing.from, None, 0);
@@ -551,7 +563,7 @@ async fn shared_queue(client: &Client, user: &str) -> Result {
 
     let checkout: types::CheckoutRequest = serde_json::from_value(json!({"type": NAME, "queue": true}))?;
     let waiting = client.checkout(&checkout).await?.seat;
-    assert!(waiting.keeps_places && waiting.why_waiting().is_some());
+    assert!(waiting.why_waiting().is_some());
     assert_eq!((waiting.reason, waiting.limit_of), (Some(WaitReason::Limit), Some(principal)));
 
     let mut cancellation = types::CancelWaitingRequest::default();
@@ -733,6 +745,10 @@ async fn cluster(client: &Client) -> Result {
     assert_eq!(cluster.leader, Some(cluster.members[0].id));
     let transfer: Option<&types::SnapshotTransfer> = cluster.members[0].snapshot_transfer.as_ref();
     assert!(transfer.is_none() && cluster.members[0].unreachable_peers.is_empty());
+    let rivals: Option<&types::TwoClusters> = cluster.two_clusters.as_ref();
+    assert!(
+        rivals.is_none() && !cluster.members[0].standby && cluster.members.iter().any(|member| member.ca_end.is_some())
+    );
     assert_eq!(client.signed_position().await?.cluster_id, cluster.cluster_id);
     assert!(!client.only(&client.nodes()[0])?.send(Request::root(["livez"])).await?.text().is_empty());
 
@@ -744,7 +760,9 @@ async fn cluster(client: &Client) -> Result {
     }
     assert!(backup.starts_with(b"backup.json"));
 
-    let ticket = client.create_ticket(&types::NewTicket::new("00".repeat(32))).await?;
+    let mut request = types::NewTicket::new("00".repeat(32));
+    request.standby = true;
+    let ticket = client.create_ticket(&request).await?;
     client.revoke_ticket(ticket.node).await?;
 
     let over_tls = Client::new(ClientConfig::new([client.nodes()[0].replace("http:", "https:")]))?;

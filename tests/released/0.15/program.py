@@ -1,4 +1,4 @@
-"""A program that uses the public interface of version 0.14's Python library. It must keep working.
+"""A program that uses the public interface of version 0.15's Python library. It must keep working.
 
 The arguments are a seat type and the file with its issuer's public key. The license has one seat, which may be borrowed, the
 owner Acme and the feature gpu. It expires on 2099-12-31, and covers the releases of 2027. The environment names the nodes, the

@@ -1,4 +1,4 @@
-# Every value of the 0.14 chart, in forms that it accepted. They must keep working.
+# Every value of the 0.15 chart, in forms that it accepted. They must keep working.
 replicas: 5
 image: registry.example/quartermaster:latest
 imagePullPolicy: Always
