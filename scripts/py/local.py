@@ -469,7 +469,8 @@ def wait_alike(cluster, seconds=START_SECONDS):
             return None, str(refused)
         leaders = {view["leader"] for view in views}
         voters = [member for member in views[0]["members"] if member["role"] in ("leader", "follower")]
-        alike = len(digests) == 1 and len(leaders) == 1 and None not in leaders and len(voters) == len(apis)
+        standbys = sum(member.get("standby", False) for member in views[0]["members"])
+        alike = len(digests) == 1 and len(leaders) == 1 and None not in leaders and len(voters) + standbys == len(apis)
         return (seq, digests.pop()) if alike else None, f"leaders {leaders}, digests {digests}, {len(voters)} voters"
 
     try:

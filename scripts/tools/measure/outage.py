@@ -19,11 +19,10 @@ def outage(client: Client, leader: int, days: int) -> None:
     """Reports right after the clocks have jumped. The administrator must accept a jump of more than 40 days."""
     client.call(200, "POST", "/api/v1/cluster/leader", {"node": leader})
     client.add_token("expired", client.call(201, "POST", "/api/v1/tokens", {"ttl_ms": 3_600_000})["token"])
-    waits = days > 40 and client.call(200, "GET", "/api/v1/cluster")["rules"] >= 6
     client.clock.set(client.clock.now() + timedelta(days=days))
     slave = f"{client.clock.now():%Y-%m-%d}"
     report = {"slave": slave, "sequence": 1, "rows": [{"bytes": 1}]}
-    if waits:
+    if days > 40:
         client.call(503, "POST", "/api/v1/usage", report)
         client.call(200, "POST", "/api/v1/login", {"username": "admin", "password": PASSWORD}, "nobody")
         # The command is refused until the leader has polled the other node's clock again.

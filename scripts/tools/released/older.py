@@ -8,7 +8,7 @@ from testkit.web import NoResponse
 
 from released.load import Load
 
-OLDEST_SERVED_RULES = 18
+OLDEST_SERVED_RULES = 19
 MISSED_REPORTS = 200
 
 

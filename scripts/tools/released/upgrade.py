@@ -1,18 +1,19 @@
 """Upgrades clusters of released builds to this one, under load.
 
-Clients report continuously through all three voters, and retry until each report is counted. After each step, every node must
+Clients report continuously through all nodes, and retry until each report is counted. After each step, every node must
 have counted exactly what was acknowledged. The scenarios are:
 
   rolling      The latest release (--old) is upgraded node by node, and nodes are rolled back while that is possible. Every step
                also sends the other kinds of writes. While both builds run, each transfers leadership to the other, is elected
                with the other's vote, and catches up from the other's snapshot. Then the upgrade is finalized while a node is
                killed. The release must then refuse to start, but still save a backup and verify a true-up report.
-  unfinalized  The same, but the cluster was formed by the release before (--older), and still has its rules.
+  standby      The same with a standby, which is also upgraded and rolled back. Finalizing must wait for it.
+  unfinalized  The same without one, but the release before (--older) has formed the cluster, which still has its rules.
   mixed        That older release is upgraded node by node. Upgraded nodes refuse writes until no old one is left, but can lead.
   stopped      All nodes of the first release (--oldest) start on this build, after one has fallen behind and one was killed.
 
-With --brief, only the first node is rolled back, and the leader is killed once while both builds run. That leaves out the
-transfers, the chosen elections and the snapshots, and so every check that depends on the machine's speed.
+With --brief, only the first node is rolled back instead of all, and the leader is killed once while both builds run. That
+leaves out the transfers, the chosen elections and the snapshots, and so every check that depends on the machine's speed.
 
 By default, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """
@@ -42,8 +43,9 @@ from released import older
 from released.load import ADMIN, Load
 from released.workload import Workload
 
-SCENARIOS = {"rolling": ["old"], "unfinalized": ["old", "older"], "mixed": ["older"], "stopped": ["oldest"]}
+SCENARIOS = {"rolling": ["old"], "standby": ["old"], "unfinalized": ["old", "older"], "mixed": ["older"], "stopped": ["oldest"]}
 """The options that name the binaries of each scenario."""
+VOTERS = 3
 HAND_OVER_TRIES = 3
 """On a busy machine, an election can interrupt a transfer of leadership."""
 FINALIZE_SECONDS = 90.0
@@ -76,7 +78,8 @@ class Upgrade:
 
     def __init__(self, cluster: Cluster[Member], new: Path) -> None:
         self.cluster = cluster
-        self.nodes = cluster.members
+        self.nodes = cluster.members[:VOTERS]
+        self.standbys = cluster.members[VOTERS:]
         self.old = self.nodes[0].binary
         self.new = new
         self.load = Load(cluster)
@@ -92,7 +95,7 @@ class Upgrade:
         self.load.check_serving()
 
     def step(self, node: Member, binary: Path) -> None:
-        role = "the leader" if self.cluster.leader_first()[0] is node else "a follower"
+        role = "the leader" if self.cluster.leader_first()[0] is node else "a follower" if node in self.nodes else "a standby"
         build = "the new build" if binary == self.new else "the old build"
         self.during(f"{node.name}, {role}, runs {build}", lambda: restart(node, binary))
 
@@ -163,31 +166,29 @@ class Upgrade:
         expect(is_incremental, f"{follower.name} has received an incremental snapshot")
         self.during(f"{self.named(follower)} has a snapshot from {self.named(leader)}", lambda: None)
 
-    def roll(self, before_last: Callable[[], None]) -> None:
-        """Upgrades one node at a time. Each node except the last is also rolled back once."""
-        self.during("all run the old build", lambda: None)
+    def roll(self) -> None:
+        """Upgrades all nodes one at a time, and rolls them back. Then upgrades all voters but the last again."""
+        for binary in (self.new, self.old):
+            for node in (*self.standbys, *self.nodes):
+                self.step(node, binary)
+
         for node in self.nodes[:-1]:
-            self.step(node, self.new)
-            self.step(node, self.old)
             self.step(node, self.new)
             self.change_leaders(node, self.nodes[-1])
         self.catch_up(self.nodes[0], self.nodes[-1])
         self.catch_up(self.nodes[-1], self.nodes[0])
         self.check_versions()
-        before_last()
-        self.step(self.nodes[-1], self.new)
 
-    def roll_briefly(self, before_last: Callable[[], None]) -> None:
-        first, second, last = self.nodes
-        self.during("all run the old build", lambda: None)
-        for node, binary in ((first, self.new), (first, self.old), (first, self.new)):
-            self.step(node, binary)
+    def roll_briefly(self) -> None:
+        first, second, _ = self.nodes
+        for binary in (self.new, self.old):
+            for node in (*self.standbys, first):
+                self.step(node, binary)
+        self.step(first, self.new)
 
         leader = self.cluster.leader_first()[0]
         self.during(f"the leader {self.named(leader)} is killed", partial(self.crash, leader))
         self.step(second, self.new)
-        before_last()
-        self.step(last, self.new)
 
     def crash(self, leader: Member) -> None:
         """Kills the leader, and restarts it once the others accept writes again."""
@@ -197,7 +198,7 @@ class Upgrade:
 
     def check_versions(self) -> None:
         """Checks that `status` of both builds has the version of every node, whichever build leads."""
-        expected = {node.name: version(node.binary) for node in self.nodes}
+        expected = {node.name: version(node.binary) for node in self.cluster.members}
         for leader in (self.nodes[0], self.nodes[-1]):
             self.transfer(leader)
             for binary in (self.old, self.new):
@@ -205,21 +206,20 @@ class Upgrade:
                 found = {member["name"]: member["version"] for member in status["cluster"]["members"]}
                 expect_equal(found, expected, f"the status of {version(binary)} while {self.named(leader)} leads", show=True)
 
-    def too_early(self) -> None:
+    def too_early(self, old: Member) -> None:
         """Checks that finalizing fails while a node runs the old build, and that the error names that node."""
         listed = self.command("cluster", "upgrade")
-        missing = [node.name for node in self.nodes if node.name not in listed.stdout]
+        missing = [node.name for node in self.cluster.members if node.name not in listed.stdout]
         if listed.returncode or missing:
             raise Problem(f"cluster upgrade ended with {listed.returncode} and does not list {missing}: {listed.stderr}")
-        for member in self.members()[:-1]:
+        for member in self.members():
             if not member.get("version") or not member.get("newest_rules"):
                 raise Problem(f"a member's version or newest rules are missing: {member}")
 
         result = self.command("cluster", "upgrade", "--finalize", "--yes")
-        last = self.nodes[-1].name
-        if result.returncode == 0 or last not in result.stdout + result.stderr:
+        if result.returncode == 0 or old.name not in result.stdout + result.stderr:
             raise Problem(
-                f"finalizing with {last} on the old build ended with {result.returncode}: {result.stdout}{result.stderr}"
+                f"finalizing with {old.name} on the old build ended with {result.returncode}: {result.stdout}{result.stderr}"
             )
         say(f"finalizing too early is refused: {result.stderr.strip()}")
 
@@ -229,7 +229,7 @@ class Upgrade:
 
     def finalize(self, victim: str) -> None:
         """Kills and restarts a node during finalization, and repeats the command until it succeeds."""
-        leader, follower, _ = self.cluster.leader_first()
+        leader, follower, *_ = self.cluster.leader_first()
         killed = leader if victim == "leader" else follower
         command = [self.new, "cluster", "upgrade", "--finalize", "--yes", *self.login_flags]
 
@@ -276,8 +276,14 @@ class Upgrade:
         say("the old build verifies a report with a withdrawn warning")
 
     def run(self, finalize: bool, victim: str, is_brief: bool) -> None:
+        self.during("all run the old build", lambda: None)
         roll = self.roll_briefly if is_brief else self.roll
-        roll(self.too_early if finalize else lambda: None)
+        roll()
+        for node in (self.nodes[-1], *self.standbys):
+            if finalize:
+                self.too_early(node)
+            self.step(node, self.new)
+
         if finalize:
             newest = self.members()[0]["newest_rules"]
             expect_equal(older.rules(self.cluster), {newest - 1}, "the rules before finalizing", show=True)
@@ -322,7 +328,7 @@ def released_cluster(binary: Path, is_prepared: bool = False) -> Iterator[Cluste
             cluster.prepare(*ports[:2])
             cluster.form_prepared(ports)
         else:
-            cluster.form(3)
+            cluster.form(VOTERS)
         yield cluster
 
 
@@ -336,6 +342,12 @@ def main() -> None:
         for is_prepared, victim in variants:
             with released_cluster(options.old, is_prepared) as cluster:
                 Upgrade(cluster, new).run(not options.no_finalize, victim, options.brief)
+
+    if "standby" in options.only:
+        is_prepared, victim = variants[-1]
+        with released_cluster(options.old, is_prepared) as cluster:
+            cluster.add_standby(local.free_ports(3))
+            Upgrade(cluster, new).run(not options.no_finalize, victim, options.brief)
 
     if "unfinalized" in options.only:
         is_prepared, victim = variants[-1]
