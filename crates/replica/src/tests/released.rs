@@ -12,7 +12,7 @@ use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15,
-    RULES_16, RULES_17, RULES_18,
+    RULES_16, RULES_17, RULES_18, RULES_19,
 };
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
@@ -33,7 +33,11 @@ pub(crate) fn released(to: &Path) -> Dirs {
 }
 
 pub(super) fn unpack(release: &str, to: &Path) -> Dirs {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/released/{release}/node.tar.gz"));
+    unpack_archive(release, "node", to)
+}
+
+fn unpack_archive(release: &str, name: &str, to: &Path) -> Dirs {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/released/{release}/{name}.tar.gz"));
     Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).run().succeeds();
     Dirs { root: to.join("node") }
 }
@@ -137,10 +141,28 @@ async fn the_fourteenth_releases_log_is_decided_again_record_by_record() {
     decide_again("0.14", RULES_18, 1458, "8d4278b709673d3c865b2178b3846dc5fac9dbfc4df7d9b4f903cb8ae682ffa1").await;
 }
 
-/// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
+#[tokio::test]
+async fn the_fifteenth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("0.15", RULES_19, 1458, "521f21f19f50e4d9c219e70680893f975a380a41062446c96403892905a7082c").await;
+}
+
+/// Version 0.14 began this log. Version 0.15 continued it under rules 18, and then adopted its own.
+#[tokio::test]
+async fn a_log_that_two_releases_wrote_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the later release's last checkpoint file.
+    let digest = "243e2429dfe343eb6345ce0934cb2b9264a77d0168cf633a239548839e1d4feb";
+    decide_archive_again("0.15", "upgraded", RULES_19, 1550, digest).await;
+}
+
 async fn decide_again(release: &str, rules: Rules, seq: u64, digest: &str) {
+    decide_archive_again(release, "node", rules, seq, digest).await;
+}
+
+/// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
+async fn decide_archive_again(release: &str, archive: &str, rules: Rules, seq: u64, digest: &str) {
     let folder = tempfile::tempdir().expect("a folder");
-    let dirs = unpack(release, folder.path());
+    let dirs = unpack_archive(release, archive, folder.path());
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default()).expect("its log opens");
     let db = StateDb::open(&dirs.state()).expect("its state opens");
     let mut decided = AppliedState::default();
