@@ -1,4 +1,4 @@
-//! A request body, which is read within limits of size, time and [memory](super::allowance).
+//! A request body, which is read within limits of size, time and [memory](super::memory_limit).
 
 use std::fmt;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH};
 use quartermaster_types::text;
 use tokio::time::{Instant, timeout_at};
 
-use super::allowance::{SMALL_BYTES, Share};
 use super::error::{ApiError, BadRequest};
+use super::memory_limit::{HeldBytes, SMALL_BYTES};
 use super::request::Head;
 use super::response::BodyStream;
 
@@ -25,7 +25,7 @@ pub(super) const COST_PER_BYTE: usize = 2;
 pub struct Body {
     unread: Option<PendingChunks>,
     /// Pays for a large body until the request ends. Without it, only a small one is read from a connection.
-    share: Option<Box<Share>>,
+    held: Option<Box<HeldBytes>>,
 }
 
 /// The unread part of a body.
@@ -50,13 +50,13 @@ impl From<Bytes> for Body {
 impl Body {
     /// Creates a body whose chunks must all arrive by `deadline`.
     pub fn new(chunks: impl Stream<Item = std::io::Result<Bytes>> + Send + Sync + 'static, deadline: Instant) -> Body {
-        Body { unread: Some(PendingChunks { chunks: Box::pin(chunks), deadline }), share: None }
+        Body { unread: Some(PendingChunks { chunks: Box::pin(chunks), deadline }), held: None }
     }
 
     /// Creates an empty body.
     #[must_use]
     pub const fn empty() -> Body {
-        Body { unread: None, share: None }
+        Body { unread: None, held: None }
     }
 
     /// Takes the body, leaving an empty one in its place.
@@ -71,15 +71,15 @@ impl Body {
         self.unread.is_none() || content_length(head).is_some_and(|length| length <= max)
     }
 
-    /// Returns true if the body can be read without a share.
+    /// Returns true if the body can be read without counting toward the memory limit.
     #[must_use]
     pub fn is_small(&self, head: &Head) -> bool {
         self.is_short(head, SMALL_BYTES)
     }
 
-    /// Lets the body be large, at the expense of this share.
-    pub fn pay_with(&mut self, share: Share) {
-        self.share = Some(Box::new(share));
+    /// Lets the body be large, and counts it in `held`.
+    pub fn pay_with(&mut self, held: HeldBytes) {
+        self.held = Some(Box::new(held));
     }
 
     /// Sets a new deadline. Streaming handlers call this before each chunk.
@@ -137,7 +137,7 @@ impl Body {
 
         // Most bodies are a single chunk, which is returned without copying.
         let Some(second) = self.next().await? else { return Ok(first) };
-        let limit = if self.share.is_some() { limit } else { limit.min(SMALL_BYTES) };
+        let limit = if self.held.is_some() { limit } else { limit.min(SMALL_BYTES) };
         let mut whole = BytesMut::from(first);
         let mut is_paid = false;
         let mut next = Some(second);
@@ -159,7 +159,7 @@ impl Body {
     }
 
     /// Pays for the largest size that the body can reach, and returns that size. If bodies paid as they grew, they could
-    /// use up the allowance without any of them being complete.
+    /// use up the memory limit without any of them being complete.
     async fn pay(&mut self, head: &Head, limit: usize) -> Result<usize, ApiError> {
         let expected = content_length(head).unwrap_or(limit);
         if expected > limit {
@@ -168,9 +168,9 @@ impl Body {
         }
 
         // Half of the time is kept for reading, so that the sender is not blamed for the node's delay.
-        if let (Some(share), Some(unread)) = (&mut self.share, &self.unread) {
+        if let (Some(held), Some(unread)) = (&mut self.held, &self.unread) {
             let now = Instant::now();
-            share.resize(expected * COST_PER_BYTE, head, now + (unread.deadline - now) / 2).await?;
+            held.resize(expected * COST_PER_BYTE, head, now + (unread.deadline - now) / 2).await?;
         }
         Ok(expected)
     }
@@ -178,7 +178,7 @@ impl Body {
     /// Discards the rest of the body, within limits, so that a client that is still sending receives the response
     /// instead of a connection reset.
     pub async fn drain(&mut self) {
-        self.share = None;
+        self.held = None;
         self.set_deadline(Instant::now() + DRAIN_TIMEOUT);
         self.discard(MAX_DRAIN_BYTES).await;
     }

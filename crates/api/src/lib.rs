@@ -8,7 +8,6 @@
 //! only to a copy of the state. The other terms are defined in [`quartermaster_core::domain`],
 //! [`quartermaster_core::projection`], [`quartermaster_replica`] and [`quartermaster_presentation`].
 
-pub mod allowance;
 pub mod auth;
 pub mod backup;
 pub mod body;
@@ -23,6 +22,7 @@ mod gzip;
 pub mod immuta;
 pub mod license_install;
 pub mod login;
+pub mod memory_limit;
 pub mod native;
 pub mod nuix;
 pub mod offload;
@@ -48,9 +48,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use allowance::Allowance;
 use body::Body;
 use error::{ApiError, BadRequest};
+use memory_limit::MemoryLimit;
 use offload::Offload;
 pub use pipeline::consistency;
 use pipeline::serve;
@@ -122,7 +122,7 @@ pub struct Context {
     /// Counts the requests that are admitted while nearly all connections are in use, so that one user cannot take all
     /// the remaining ones.
     pub last_reserve: shedding::LastReserve,
-    pub allowance: Allowance,
+    pub memory_limit: MemoryLimit,
     pub nuix_renewals: nuix::Renewals,
     /// The time from which the departures of routine reports are counted.
     pub started: tokio::time::Instant,
@@ -148,7 +148,7 @@ impl Context {
             last_prepared_node: 0,
             audit_scan_lock: Arc::default(),
             last_reserve: shedding::LastReserve::default(),
-            allowance: Allowance::default(),
+            memory_limit: MemoryLimit::default(),
             nuix_renewals: nuix::Renewals::default(),
             started: tokio::time::Instant::now(),
             stopping: CancellationToken::new(),

@@ -19,10 +19,10 @@ use quartermaster_replica::{Consistency, View, metrics};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
-use super::allowance::Share;
 use super::body::Body;
 use super::discovery::Disclosure;
 use super::error::{ApiError, BadRequest};
+use super::memory_limit::HeldBytes;
 use super::request::{Head, Request};
 use super::response::Response;
 use super::router::{Effort, MAX_QUICK_ROWS, PathParams, Route};
@@ -247,9 +247,9 @@ async fn authenticate_and_handle<D: Dialect>(
     if let Some(caller) = &call.caller
         && !call.body.is_small(&call.head)
     {
-        // A route for reports is long only for its streams, which have their own shares.
+        // A route for reports is long only for its streams, which count their own bytes.
         let is_lasting = D::is_long(&call.head) || (route.is_long && !shedding::is_for_agents(route));
-        call.body.pay_with(Share::new(&call.cx, &caller.actor.user, is_lasting));
+        call.body.pay_with(HeldBytes::new(&call.cx, &caller.actor.user, is_lasting));
     }
 
     let result = match shedding::admit(&call) {

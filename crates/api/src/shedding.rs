@@ -63,7 +63,7 @@ impl Load {
 pub(super) enum Work {
     Waiting,
     Usage,
-    /// Any request for which the allowance has no room.
+    /// Any request for which the memory limit has no room.
     Large,
     Other,
 }

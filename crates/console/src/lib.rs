@@ -31,8 +31,8 @@ use hyper::header::CACHE_CONTROL;
 use manual::Site;
 pub use manual::{Manual, ManualEntry};
 use quartermaster_api::Context;
-use quartermaster_api::allowance::Share;
 use quartermaster_api::error::BadRequest;
+use quartermaster_api::memory_limit::HeldBytes;
 use quartermaster_api::request::{Head, Request};
 use quartermaster_api::request_metrics::Kind;
 use quartermaster_api::response::Response;
@@ -124,7 +124,7 @@ impl Console {
         let mut is_anonymous = false;
         if !request.body.is_small(&request.head) {
             match self.api(&request.head).get::<Identity>(Url::api("whoami")).await {
-                Ok(identity) => request.body.pay_with(Share::new(&self.cx, &identity.username, false)),
+                Ok(identity) => request.body.pay_with(HeldBytes::new(&self.cx, &identity.username, false)),
                 Err(problem) if problem.status.is_client_error() => is_anonymous = true,
                 Err(problem) => return Err(problem),
             }

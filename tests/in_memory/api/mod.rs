@@ -3,7 +3,6 @@
 
 mod access;
 mod adjustments;
-mod allowance;
 mod attention;
 mod attention_histories;
 mod attention_levels;
@@ -32,6 +31,7 @@ mod limits;
 mod lock_outs;
 mod logins;
 mod manual;
+mod memory_limit;
 mod missed_days;
 mod missing_data;
 mod moves;

@@ -6,8 +6,8 @@
 //! A chunk ends at a number of lines, at the size of an ordinary request, or when the sender pauses, because it may be
 //! waiting for the results.
 //!
-//! The stream pays for a chunk from the node's [allowance](crate::allowance) before it submits it. The results keep their
-//! part of that share until the client has read them.
+//! The stream pays for a chunk from the node's [memory limit](crate::memory_limit) before it submits it. The results keep
+//! their part of those bytes until the client has read them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +20,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{submit, translate};
-use crate::allowance::{SMALL_BYTES, Share};
 use crate::body::{Body, COST_PER_BYTE, check_encoding};
 use crate::error::{ApiError, BadRequest};
+use crate::memory_limit::{HeldBytes, SMALL_BYTES};
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::{errors, schema};
 use crate::request::Head;
@@ -36,11 +36,11 @@ const MAX_PAUSE: Duration = Duration::from_millis(50);
 const MAX_UNREAD_LINES: usize = 256_000;
 /// The memory that a line needs in addition to its text, first as a parsed report and then as a result.
 const LINE_BYTES: usize = 400;
-/// Maximum time to wait for room in the allowance.
+/// Maximum time to wait for room within the memory limit.
 const MAX_WAIT: Duration = Duration::from_secs(2);
 
-/// Some lines of the response, with their part of [`MAX_UNREAD_LINES`] and of the allowance.
-type ResultLines = (Bytes, OwnedSemaphorePermit, Share);
+/// Some lines of the response, with their part of [`MAX_UNREAD_LINES`] and of the memory limit.
+type ResultLines = (Bytes, OwnedSemaphorePermit, HeldBytes);
 
 /// Starts the response, and spawns a task that reads the stream and submits its reports in chunks.
 pub(in crate::native) fn start(call: &mut Call) -> Result {
@@ -68,7 +68,7 @@ pub(in crate::native) fn start(call: &mut Call) -> Result {
         call: task_call,
         results,
         room: Arc::new(Semaphore::new(MAX_UNREAD_LINES)),
-        share: Share::new(&call.cx, &call.caller().actor.user, true),
+        held_bytes: HeldBytes::new(&call.cx, &call.caller().actor.user, true),
         buffer: BytesMut::new(),
         line_number: 0,
         chunk: Vec::new(),
@@ -113,7 +113,7 @@ struct ReportStream {
     results: mpsc::UnboundedSender<ResultLines>,
     room: Arc<Semaphore>,
     /// Pays for `buffer` and `chunk`.
-    share: Share,
+    held_bytes: HeldBytes,
     /// The input that has not been parsed yet.
     buffer: BytesMut,
     line_number: u64,
@@ -199,12 +199,12 @@ impl ReportStream {
         Ok(())
     }
 
-    /// Adapts the share to the input that the stream holds. That is free while it is small, together with the unread results.
+    /// Pays for the input that the stream holds. That is free while it is small, together with the unread results.
     async fn pay(&mut self) -> Result<()> {
         let input = (self.buffer.len() + self.chunk_bytes) * COST_PER_BYTE + self.chunk.len() * LINE_BYTES;
         let unread = (MAX_UNREAD_LINES - self.room.available_permits()) * LINE_BYTES;
         let bytes = if input + unread > SMALL_BYTES { input } else { 0 };
-        self.share.resize(bytes, &self.call.head, Instant::now() + MAX_WAIT).await
+        self.held_bytes.resize(bytes, &self.call.head, Instant::now() + MAX_WAIT).await
     }
 
     /// Submits the parsed lines and sends their results.
@@ -244,9 +244,9 @@ impl ReportStream {
 
     async fn send(&mut self, mut text: Vec<u8>, lines: usize) {
         text.shrink_to_fit();
-        let share = self.share.split(text.len());
+        let held_bytes = self.held_bytes.split(text.len());
         let room = Arc::clone(&self.room).acquire_many_owned(lines as u32).await.expect("it is never closed");
-        if self.results.send((text.into(), room, share)).is_err() {
+        if self.results.send((text.into(), room, held_bytes)).is_err() {
             tracing::debug!(request = self.call.head.id_text(), "the client disconnected during a usage stream");
         }
     }

@@ -1,4 +1,4 @@
-//! Large bodies and unread results share a node's allowance, and small requests do not need it.
+//! Large bodies and unread results share a node's memory limit, and small requests do not need it.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ impl Node {
         self.send(account, padded(bytes), sender).await.unwrap().status.as_u16()
     }
 
-    /// Starts bodies that stall, and lets them take their shares.
+    /// Starts bodies that stall, and lets them take their memory.
     async fn stall(&self, account: usize, count: usize) -> Vec<JoinHandle<Response>> {
         let stalled = (0..count).map(|_| self.send(account, padded(MIB), Sender::Stalled)).collect();
         sleep(Duration::from_millis(1)).await;
