@@ -11,7 +11,7 @@ use hyper::http::uri::Authority;
 use quartermaster_core::domain::cluster::node::{NodeChange, NodeCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
-use quartermaster_core::domain::state::{FINALIZE_AFTER, NEWEST_RULES};
+use quartermaster_core::domain::state::{FINALIZE_AFTER, NEWEST_RULES, State};
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_replica::{MemberStatus, Unavailable};
 use tokio::time::Instant;
@@ -50,14 +50,18 @@ pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
     } else {
         call.cx.replica.remove(node, call.head.deadline).await?;
     }
+    Ok(recorded.warn(removal_response(&call.view().state, node)))
+}
 
-    let state = &call.view().state;
+/// Returns the response to a removal, which postpones an upgrade that is not final yet.
+fn removal_response(state: &State, node: u64) -> Response {
     if state.rules >= NEWEST_RULES {
-        return Ok(recorded.warn(done()));
+        return done();
     }
+
     let removed = state.nodes.by_id.get(&node).and_then(|node| node.removed).unwrap_or(state.now);
     let due = schema::Timestamp::from(removed.plus_ms(quartermaster_types::duration::millis(FINALIZE_AFTER)));
-    Ok(done().with_warning(&format!("after this removal, the upgrade finalizes itself no earlier than {due}")))
+    done().with_warning(&format!("after this removal, the upgrade finalizes itself no earlier than {due}"))
 }
 
 pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
