@@ -19,7 +19,8 @@ use std::process::ExitCode;
 
 use quartermaster_cli::server::{Server, ServerCommand, VerifiedJournal};
 use quartermaster_cli::{
-    Context, Failure, blocking, download, files, new_credential, now, print, prompt, report, runtime, status, warnings,
+    Context, Failure, blocking, download, files, new_credential, now, print, prompt, report, runtime, status,
+    until_terminated, warnings,
 };
 use quartermaster_console::Manual;
 use quartermaster_presentation::audit::JournalHashes;

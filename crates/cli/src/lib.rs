@@ -64,6 +64,7 @@ use response::Response;
 pub use seat::job_seats;
 pub use server::NoServer;
 use server::{Server, ServerCommand as _};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Returns the end of the top-level help. Commands without examples of their own take theirs from here.
 fn after_help() -> String {
@@ -421,6 +422,16 @@ pub async fn blocking<T: Send + 'static>(
 ) -> Result<T, Failure> {
     let joined = tokio::task::spawn_blocking(work).await;
     joined.unwrap_or_else(|error| Err(Failure::failed(format!("background task failed: {error}"))))
+}
+
+/// Runs `work` until it ends. Returns `None` if the process receives SIGTERM first, after dropping the work.
+pub async fn until_terminated<T>(work: impl Future<Output = T>) -> Result<Option<T>, Failure> {
+    let mut terminate = signal(SignalKind::terminate())
+        .map_err(|error| Failure::failed(format!("cannot install a signal handler: {error}")))?;
+    tokio::select! {
+        result = work => Ok(Some(result)),
+        _ = terminate.recv() => Ok(None),
+    }
 }
 
 async fn dispatch<S: Server>(command: Command<S>, context: &Context) -> Result<(), Failure> {

@@ -10,13 +10,12 @@ use quartermaster_client::types::SavedBackup;
 use quartermaster_client::{Client, Request};
 use quartermaster_system::room::CheckedWriter;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::{VerifiedBackup, WorkDir, head_json, verify};
 use crate::download::Part;
 use crate::print::{self, Kind};
 use crate::report::TIMEOUT;
-use crate::{Context, Failure, blocking, files};
+use crate::{Context, Failure, blocking, files, until_terminated};
 
 #[derive(Debug, Args)]
 pub(crate) struct Save {
@@ -45,12 +44,7 @@ impl Save {
         }
 
         // Like Ctrl-C, this signal must remove the temporary copy, which is not encrypted.
-        let mut terminate = signal(SignalKind::terminate())
-            .map_err(|error| Failure::failed(format!("cannot install a signal handler: {error}")))?;
-        tokio::select! {
-            result = self.print(context) => result,
-            _ = terminate.recv() => Err(Failure::interrupted()),
-        }
+        until_terminated(self.print(context)).await?.ok_or_else(Failure::interrupted)?
     }
 
     async fn save_file(&self, context: &Context) -> Result<(), Failure> {

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Journal};
 use serde_json::Value;
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::cursor::{Cursor, Lineage};
 use super::printer::Printer;
-use crate::{Failure, print};
+use crate::{Failure, print, until_terminated};
 
 /// The pause after a failed request. The client has already tried all nodes for its whole timeout.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -31,12 +30,7 @@ impl Forward<'_> {
         }
 
         // Nothing is awaited between printing a page and saving its position, so a stop by this signal repeats nothing.
-        let mut terminate = signal(SignalKind::terminate())
-            .map_err(|error| Failure::failed(format!("cannot install a signal handler: {error}")))?;
-        tokio::select! {
-            result = self.print_pages(printer) => result,
-            _ = terminate.recv() => Err(Failure::interrupted()),
-        }
+        until_terminated(self.print_pages(printer)).await?.ok_or_else(Failure::interrupted)?
     }
 
     async fn print_pages(&mut self, printer: &mut Printer<'_>) -> Result<(), Failure> {

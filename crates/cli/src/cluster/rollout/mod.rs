@@ -17,9 +17,8 @@ use clap::Args;
 use kubernetes::Kubernetes;
 use plan::{Pod, StatefulSet, Step};
 use probe::Probe;
-use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{Context, Failure};
+use crate::{Context, Failure, until_terminated};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -71,12 +70,8 @@ impl Rollout {
         }
 
         // The first process of a container ignores SIGTERM unless it has a handler.
-        let mut terminate = signal(SignalKind::terminate())
-            .map_err(|error| Failure::failed(format!("cannot install a signal handler: {error}")))?;
-        tokio::select! {
-            () = self.watch(&api, &probe, context) => Ok(()),
-            _ = terminate.recv() => if self.until.is_some() { Err(Failure::interrupted()) } else { Ok(()) },
-        }
+        let was_terminated = until_terminated(self.watch(&api, &probe, context)).await?.is_none();
+        if was_terminated && self.until.is_some() { Err(Failure::interrupted()) } else { Ok(()) }
     }
 
     async fn watch(&self, api: &Kubernetes, probe: &Probe, context: &Context) {
