@@ -34,6 +34,7 @@ use claims::ClaimsFile;
 pub use document::{Document, Signer};
 pub use envelope::Envelope;
 use keys::{KeyError, SigningKey};
+pub use splunk::is_fixed_sourcetype_stack;
 use vendor::VendorLicense;
 
 /// Maximum size of a license document. It matches the limit of Splunk's upload form (32 reads of 8 KiB).

@@ -337,6 +337,12 @@ fn stack_of(kind: &str, sourcetypes: &Set<Name>) -> Name {
     if group_of_stack(&lower).is_some() { lower.into() } else { "enterprise".into() }
 }
 
+/// Returns true for the stack of a `fixed-sourcetype` license, whose name is derived from the license's sourcetypes.
+#[must_use]
+pub fn is_fixed_sourcetype_stack(stack: &str) -> bool {
+    stack.strip_prefix(FIXED_SOURCETYPE).is_some_and(|rest| rest.starts_with('_'))
+}
+
 fn with_field(problem: LicenseError, field: &str) -> LicenseError {
     match problem {
         LicenseError::BadClaims { why, .. } => bad(field, why),

@@ -3,6 +3,7 @@
 use hex::FromHex as _;
 use quartermaster_core::domain::license::{Format, LicenseId};
 use quartermaster_core::domain::time::Moment;
+use quartermaster_signing::is_fixed_sourcetype_stack;
 use quartermaster_types::api::{License, Term, Timestamp};
 
 use super::terms::Terms;
@@ -197,7 +198,7 @@ pub fn can_renew(new: &License, old: &License) -> bool {
 /// Returns a license's stack and sourcetypes, if the name of the stack is derived from them.
 fn derived_stack(license: &License) -> Option<(&str, &[String])> {
     let Term::Volume { stack, sourcetypes, .. } = license.terms.first()? else { return None };
-    stack.starts_with("fixed-sourcetype_").then_some((stack, sourcetypes))
+    is_fixed_sourcetype_stack(stack).then_some((stack, sourcetypes))
 }
 
 pub(super) fn end_ms(license: &License) -> u64 {

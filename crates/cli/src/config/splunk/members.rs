@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::slave::spelling::canonical;
+use quartermaster_signing::is_fixed_sourcetype_stack;
 
 use super::input::{Indexer, SplunkPool};
 use crate::config::file::{Pool, all};
@@ -36,7 +37,7 @@ pub(super) struct Members {
 }
 
 fn is_ordinary(stack: &str) -> bool {
-    !stack.starts_with("fixed-sourcetype")
+    !is_fixed_sourcetype_stack(stack)
 }
 
 pub(super) fn members(
