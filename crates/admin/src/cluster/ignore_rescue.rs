@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use quartermaster_replica::offline::{given_up, ignore_rescue};
+use quartermaster_replica::offline::{ignore_rescue, obeyed_rescue_notice};
 use quartermaster_server::config::NodeFile;
 use serde_json::json;
 use uuid::Uuid;
@@ -56,7 +56,7 @@ impl ServerCommand for IgnoreRescue {
         }
 
         let failed = |error: std::io::Error| Failure::failed(error.to_string());
-        if let Some(notice) = given_up(&self.data_dir, &file.cluster).map_err(failed)?
+        if let Some(notice) = obeyed_rescue_notice(&self.data_dir, &file.cluster).map_err(failed)?
             && notice.new_cluster != new_cluster
         {
             let message =

@@ -13,7 +13,7 @@ use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::StartError;
-use quartermaster_replica::offline::{add_rescue_notice, given_up, load_survivor, write_first_command};
+use quartermaster_replica::offline::{add_rescue_notice, load_survivor, obeyed_rescue_notice, write_first_command};
 use quartermaster_replica::types::Member;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
@@ -71,7 +71,7 @@ impl ServerCommand for Rescue {
             return Err(Failure::usage("the node and the CA belong to different clusters"));
         }
 
-        refuse_if_given_up(&self.data_dir, &file)?;
+        refuse_if_stopped_by_notice(&self.data_dir, &file)?;
 
         let failed = |error: StartError| Failure::failed(error.to_string());
         let dir = self.data_dir.clone();
@@ -162,8 +162,8 @@ fn check_has_started(state: &State, file: &NodeFile) -> Result<(), Failure> {
 }
 
 /// Fails if the node has stopped because of another rescue. Agents would leave that cluster for this one, with older data.
-fn refuse_if_given_up(data_dir: &Path, file: &NodeFile) -> Result<(), Failure> {
-    let notice = given_up(data_dir, &file.cluster).map_err(|error| Failure::failed(error.to_string()))?;
+fn refuse_if_stopped_by_notice(data_dir: &Path, file: &NodeFile) -> Result<(), Failure> {
+    let notice = obeyed_rescue_notice(data_dir, &file.cluster).map_err(|error| Failure::failed(error.to_string()))?;
     let Some(RescueNotice { new_cluster, .. }) = notice else { return Ok(()) };
     Err(Failure::refused(format!("cluster {new_cluster} has already been rescued from this node's cluster")).hint(
         format!(

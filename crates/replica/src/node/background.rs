@@ -19,7 +19,7 @@ use super::{report, stats};
 use crate::cluster::clock::TimeStatus;
 use crate::cluster::members::system;
 use crate::cluster::successor::{self, Reason};
-use crate::cluster::{election, given_up};
+use crate::cluster::{election, rescue_notice};
 use crate::ignore;
 use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
@@ -74,7 +74,7 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
         let is_confirmed = !has_failed && lost.is_none();
         shared.outages.follows(is_confirmed && !shared.leads());
         if is_confirmed {
-            given_up::note_majority(&shared);
+            rescue_notice::note_majority(&shared);
         }
 
         match lost {

@@ -15,7 +15,7 @@ use crate::apply::journal::{POSITION_KEY, Position};
 use crate::apply::state::{self, LoadedState};
 use crate::apply::verify::{Verification, verify_database};
 use crate::cluster::bootstrap;
-pub use crate::cluster::given_up::files::{add_rescue_notice, given_up, ignore_rescue};
+pub use crate::cluster::rescue_notice::files::{add_rescue_notice, ignore_rescue, obeyed_rescue_notice};
 use crate::log::{LogOptions, LogStore};
 use crate::peers::messages::Vote;
 use crate::store::StateDb;

@@ -19,7 +19,7 @@ use crate::apply::rules_mark::RulesMark;
 use crate::apply::state::{self, AppliedState, LoadedState};
 use crate::apply::{last_resort, snapshot};
 use crate::cluster::bootstrap::FirstCommand;
-use crate::cluster::{given_up, history};
+use crate::cluster::{history, rescue_notice};
 use crate::host;
 use crate::log::{LogOptions, LogStore};
 use crate::read::published_state::FrozenState;
@@ -53,9 +53,9 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
         // founds a new cluster on that data, so the rejection no longer applies.
         crate::ignore(std::fs::remove_file(dirs.conflict()));
     }
-    given_up::check_not_given_up(&dirs.root, &options.cluster)?;
+    rescue_notice::check_at_start(&dirs.root, &options.cluster)?;
     history::check_no_conflict(&dirs)?;
-    let rescue_notices = given_up::files::own_notices(&dirs.root).map_err(StartError::other)?;
+    let rescue_notices = rescue_notice::files::own_notices(&dirs.root).map_err(StartError::other)?;
 
     addresses::recall_addresses(&options.dir);
     let known_addresses = known_addresses::recall(&options.dir);

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::obstacles::addresses;
 use super::shared::Shared;
 use super::stats;
-use crate::cluster::{clock, given_up};
+use crate::cluster::{clock, rescue_notice};
 use crate::host;
 use crate::types::{Disk, NodeReport, PeerStatus};
 
@@ -46,8 +46,8 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
         takes_writes: Some(stats::quorum_lost(shared).is_none() && !shared.busy.get() && serves_rules),
         is_busy: shared.busy.get(),
         is_overloaded: shared.overload.is_current(),
-        majority_time: shared.given_up.majority_time.get().filter(|_| rules.announces_rescues()),
-        two_clusters: given_up::two_clusters(shared),
+        majority_time: shared.rescue_notice.majority_time.get().filter(|_| rules.announces_rescues()),
+        two_clusters: rescue_notice::two_clusters(shared),
         reaches: Some(reaches),
         just_lost,
         lookups: addresses::problems(shared),

@@ -26,9 +26,9 @@ use crate::apply::snapshot::Snapshots;
 use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::clock::Clock;
-use crate::cluster::given_up::GivenUp;
 use crate::cluster::outages::Outages;
 use crate::cluster::peer_reports::PeerReports;
+use crate::cluster::rescue_notice::RescueNoticeCheck;
 use crate::cluster::timing::{Delays, Timing};
 use crate::cluster::zone::ZoneCache;
 use crate::log::SyncTimes;
@@ -199,7 +199,7 @@ pub(crate) struct Shared {
     /// Held while the journal is read for a comparison with a peer.
     pub history_reads: Arc<tokio::sync::Mutex<()>>,
     pub outages: Outages,
-    pub given_up: GivenUp,
+    pub rescue_notice: RescueNoticeCheck,
     /// Counters and histograms.
     pub counters: Counters,
     /// The current leader and term.

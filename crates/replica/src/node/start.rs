@@ -34,9 +34,9 @@ use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::bootstrap::{self, FirstCommand};
 use crate::cluster::clock::Clock;
-use crate::cluster::given_up::{self, GivenUp};
 use crate::cluster::outages::Outages;
 use crate::cluster::peer_reports::PeerReports;
+use crate::cluster::rescue_notice::{self, RescueNoticeCheck};
 use crate::cluster::timing::Timing;
 use crate::cluster::zone::{self, ZoneCache};
 use crate::cluster::{history, upgrade};
@@ -210,7 +210,7 @@ pub(crate) async fn start(
         has_served: false.into(),
         history_reads: Arc::default(),
         outages: Outages::new(),
-        given_up: GivenUp::new(Arc::clone(&options.trusted_cas)),
+        rescue_notice: RescueNoticeCheck::new(Arc::clone(&options.trusted_cas)),
         counters: Counters::after_replay(replayed),
         leadership: watch::Sender::new(Leadership::default()),
         is_unconfirmed: false.into(),
@@ -226,7 +226,7 @@ pub(crate) async fn start(
     if !restores {
         shared.members_changed(&position.membership);
     }
-    shared.peers.rescues().set_own(opened.rescue_notices);
+    shared.peers.rescue_notices().set_own(opened.rescue_notices);
     history::announce(&shared, &handle, host::random());
     Flusher::start(&shared, orders, options.flush_policy).map_err(StartError::other)?;
     ignore(shared_slot.set(Arc::clone(&shared)));
@@ -270,11 +270,11 @@ async fn show_progress(shared: Arc<Shared>, last: u64) {
     }
 }
 
-/// Gives the running peers a chance to show that this node has lost data, or that its cluster was given up, before it can
+/// Gives the running peers a chance to show that this node has lost data, or a rescue notice for its cluster, before it can
 /// vote.
 async fn check_history(shared: &Arc<Shared>, server: &mut PeerServer) -> Result<(), StartError> {
     history::poll::compare_with_peers(shared).await;
-    given_up::check(shared).await;
+    rescue_notice::check(shared).await;
 
     let Phase::Failed(reason) = shared.phase.borrow().clone() else { return Ok(()) };
     server.stop().await;
@@ -341,7 +341,7 @@ fn run(
         ("commit watch", commits::watch(node(), raft.clone(), log.clone()).boxed()),
         // Stops the node if a peer's greeting proves that it has lost data.
         ("founding check", history::stop_on_conflict(node(), raft.clone(), log.clone()).boxed()),
-        // Stops the node if a majority has another history, or its cluster was given up. This needs fresh responses
+        // Stops the node if a majority has another history, or a peer shows a rescue notice. This needs fresh responses
         // instead of cached reports.
         ("history comparison", history::poll::run(node()).boxed()),
         // Detects that the node has a leader but cannot get writes committed.

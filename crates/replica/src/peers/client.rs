@@ -20,7 +20,7 @@ use super::framing::{ByteCounters, Link, LinkError};
 use super::history::{Greeting, HistoryCheck};
 use super::messages::{Acknowledgement, LeaderId, PeerCall, PeerReply, Purpose, Rejection, RequestBody, ResponseBody};
 use super::presence::Presence;
-use super::rescues::Rescues;
+use super::rescue_notices::RescueNotices;
 use super::rollback_guard::RollbackGuard;
 use super::snapshot_progress::SnapshotProgress;
 use crate::types::{Member, NodeReport};
@@ -152,7 +152,7 @@ struct Inner {
     incoming_snapshot: SnapshotProgress,
     replication_panicked: Arc<Notify>,
     history: Arc<HistoryCheck>,
-    rescues: Arc<Rescues>,
+    rescue_notices: Arc<RescueNotices>,
 }
 
 /// One peer: its address, what it acknowledged, and the connection for calls.
@@ -182,7 +182,7 @@ pub(crate) struct Peer {
     /// disappears however the transfer ends.
     pub(super) snapshot_in_flight: Mutex<Weak<u64>>,
     pub(super) history: Arc<HistoryCheck>,
-    rescues: Arc<Rescues>,
+    rescue_notices: Arc<RescueNotices>,
     pause: Mutex<Backoff>,
     count: Arc<ByteCounters>,
     failures: AtomicU64,
@@ -241,7 +241,7 @@ impl Peers {
                 incoming_snapshot: SnapshotProgress::default(),
                 replication_panicked: Arc::default(),
                 history: Arc::default(),
-                rescues: Arc::default(),
+                rescue_notices: Arc::default(),
             }),
         }
     }
@@ -268,8 +268,8 @@ impl Peers {
     }
 
     /// Returns the notices of rescues that this node shows and has received.
-    pub(crate) fn rescues(&self) -> &Rescues {
-        &self.inner.rescues
+    pub(crate) fn rescue_notices(&self) -> &RescueNotices {
+        &self.inner.rescue_notices
     }
 
     /// Returns the progress of the snapshot that this node is receiving.
@@ -475,7 +475,7 @@ impl Peer {
             snapshot_error: Mutex::default(),
             presence: watch::Sender::default(),
             history: Arc::clone(&peers.history),
-            rescues: Arc::clone(&peers.rescues),
+            rescue_notices: Arc::clone(&peers.rescue_notices),
             awaits_commit: Arc::default(),
             entries_interrupted: Notify::new(),
             snapshot_in_flight: Mutex::default(),
@@ -505,7 +505,7 @@ impl Peer {
         match &connected {
             Ok(_) => self.certificate_expired.store(0, Ordering::Relaxed),
             Err(LinkError::CertificateExpired(end)) => self.certificate_expired.store(*end, Ordering::Relaxed),
-            Err(LinkError::Rejected(Rejection::Rescued(notice))) => self.rescues.receive(self.node, notice),
+            Err(LinkError::Rejected(Rejection::Rescued(notice))) => self.rescue_notices.receive(self.node, notice),
             Err(_) => {}
         }
 

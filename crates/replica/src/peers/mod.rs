@@ -25,7 +25,7 @@ mod handlers;
 pub(crate) mod history;
 pub mod messages;
 mod presence;
-mod rescues;
+mod rescue_notices;
 mod rollback_guard;
 mod server;
 pub(crate) mod snapshot_progress;

@@ -273,7 +273,7 @@ impl<I: RequestHandler> ServerState<I> {
         }
         if hello.cluster != local.cluster {
             let is_authentic = hello.target == local.node && certificate.is_none_or(|name| name.node == hello.node);
-            if is_authentic && let Some(notice) = self.peers.rescues().show(hello) {
+            if is_authentic && let Some(notice) = self.peers.rescue_notices().show(hello) {
                 return Err(Rejection::Rescued(Box::new(notice)));
             }
             return Err(Rejection::OtherCluster);

@@ -1,4 +1,4 @@
-//! The statement that a cluster was given up, and that one rescued from it has taken its place.
+//! A *rescue notice* states that a cluster was given up, and that one rescued from it has taken its place.
 //!
 //! It makes the old cluster's nodes stop, so it is signed with the key of the cluster's certificate authority (CA),
 //! which no node has.

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::local;
-use crate::cluster::given_up;
+use crate::cluster::rescue_notice;
 use crate::node::shared::Shared;
 use crate::peers::history::Summary;
 use crate::peers::messages::{PeerCall, PeerReply};
@@ -28,7 +28,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         sleep(INTERVAL).await;
         // This comes first, because it may wait for voters, and the summaries must be fresh.
-        given_up::check(&shared).await;
+        rescue_notice::check(&shared).await;
 
         let summaries = compare_with_peers(&shared).await;
         let Some(majority) = opposing_majority(&shared, &summaries).await else { continue };

@@ -66,8 +66,8 @@ fn describe(node: &Node) -> String {
 fn check_failure(testbed: &Testbed, node: &Node) -> Result<(), String> {
     let Some(reason) = node.failure() else { return Ok(()) };
     let has_conflict = testbed.has_rolled_back.get() && node.dir.join("conflict").exists();
-    let is_given_up = testbed.expects_given_up.get() && reason.contains("was given up");
-    if has_conflict || is_given_up || testbed.machine(node.id).process.disk.has_refused_a_write() {
+    let obeys_notice = testbed.expects_rescue_notice.get() && reason.contains("was given up");
+    if has_conflict || obeys_notice || testbed.machine(node.id).process.disk.has_refused_a_write() {
         return Ok(());
     }
     Err(format!("node {} has failed: {reason}", node.id))

@@ -96,8 +96,8 @@ pub(super) struct Testbed {
     pub emptied: Cell<Option<u64>>,
     /// True once a disk has been rolled back. From then on, nodes may stop because of conflicts.
     pub has_rolled_back: Cell<bool>,
-    /// True while nodes may stop because their cluster was given up.
-    pub expects_given_up: Cell<bool>,
+    /// True while nodes may stop because of a rescue notice.
+    pub expects_rescue_notice: Cell<bool>,
     /// The cluster id of each node that was rescued.
     pub clusters: RefCell<BTreeMap<u64, &'static str>>,
     /// The CAs that all nodes trust.
@@ -133,7 +133,7 @@ impl Testbed {
             members: RefCell::default(),
             emptied: Cell::default(),
             has_rolled_back: Cell::default(),
-            expects_given_up: Cell::default(),
+            expects_rescue_notice: Cell::default(),
             clusters: RefCell::default(),
             trusted_cas: Arc::default(),
             successors: RefCell::default(),

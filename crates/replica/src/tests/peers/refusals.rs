@@ -43,7 +43,7 @@ async fn a_rescued_node_shows_its_notice_only_to_old_members_that_can_decode_it(
     let authority = ClusterCa::create(CLUSTER).expect("an authority");
     let notice = RescueNotice::sign(&authority, CLUSTER, "0198-new").expect("signed");
     let two = Endpoint::start(LocalNode { cluster: "0198-new".to_owned(), ..plain(2) }).await;
-    two.peers.rescues().set_own(vec![notice.clone()]);
+    two.peers.rescue_notices().set_own(vec![notice.clone()]);
 
     // Version 0.14 announces message set 6.
     for (newest, purpose, expected) in [

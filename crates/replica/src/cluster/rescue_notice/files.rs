@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The notices that a rescued node shows to old nodes.
-const RESCUED: &str = "rescued.toml";
+const OWN: &str = "rescued.toml";
 /// The notice that has stopped an old node.
-const GIVEN_UP: &str = "given-up.toml";
+const OBEYED: &str = "given-up.toml";
 /// The rescues that the operator has overridden. Only a command writes this file, so it needs no lock against the node.
 const IGNORED: &str = "ignored-rescues.toml";
 
@@ -28,7 +28,7 @@ struct Ignored {
 
 /// Returns the notices of the rescues of the data in `dir`.
 pub(crate) fn own_notices(dir: &Path) -> io::Result<Vec<RescueNotice>> {
-    read(&dir.join(RESCUED)).map(|file: Notices| file.notices)
+    read(&dir.join(OWN)).map(|file: Notices| file.notices)
 }
 
 /// Stores the notice that the rescued node in `dir` shows to the old cluster. Those for earlier clusters are kept.
@@ -40,19 +40,19 @@ pub fn add_rescue_notice(dir: &Path, notice: RescueNotice) -> io::Result<()> {
     let mut notices = own_notices(dir)?;
     notices.retain(|earlier| earlier.old_cluster != notice.old_cluster);
     notices.push(notice);
-    write(&dir.join(RESCUED), &Notices { notices })
+    write(&dir.join(OWN), &Notices { notices })
 }
 
-pub(super) fn mark_given_up(dir: &Path, notice: &RescueNotice) -> io::Result<()> {
-    write(&dir.join(GIVEN_UP), &Notices { notices: vec![notice.clone()] })
+pub(super) fn save_obeyed(dir: &Path, notice: &RescueNotice) -> io::Result<()> {
+    write(&dir.join(OBEYED), &Notices { notices: vec![notice.clone()] })
 }
 
 /// Returns the notice that keeps the node of `cluster` in `dir` from starting, if any.
 ///
 /// # Errors
 /// Fails if a file cannot be read.
-pub fn given_up(dir: &Path, cluster: &str) -> io::Result<Option<RescueNotice>> {
-    let Notices { notices } = read(&dir.join(GIVEN_UP))?;
+pub fn obeyed_rescue_notice(dir: &Path, cluster: &str) -> io::Result<Option<RescueNotice>> {
+    let Notices { notices } = read(&dir.join(OBEYED))?;
     let ignored = ignored(dir)?;
     Ok(notices.into_iter().find(|notice| notice.old_cluster == cluster && !ignored.contains(&notice.new_cluster)))
 }

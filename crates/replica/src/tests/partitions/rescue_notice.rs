@@ -78,12 +78,12 @@ async fn rescue(testbed: &Testbed, notice: Option<RescueNotice>) {
 
 /// Lets the cluster's majority have worked for this long, without simulating all that time.
 async fn age(testbed: &Testbed, time: Duration) {
-    testbed.node(1).cluster.parts().given_up.majority_time.extend(time);
+    testbed.node(1).cluster.parts().rescue_notice.majority_time.extend(time);
     sleep(Duration::from_secs(2)).await;
 }
 
 async fn wait_until_stopped(testbed: &Testbed) {
-    testbed.expects_given_up.set(true);
+    testbed.expects_rescue_notice.set(true);
     let nodes = VOTERS.map(|id| testbed.node(id));
     for reason in join_all(nodes.iter().map(|node| node.wait_for_failure())).await {
         assert!(reason.contains(&format!("was given up, and cluster {RESCUED} has replaced it")), "{reason}");
@@ -128,7 +128,7 @@ fn a_site_that_returns_never_serves_until_the_rescue_is_overridden() {
         wait_until_stopped(testbed).await;
 
         override_rescue(testbed, RESCUED);
-        testbed.expects_given_up.set(false);
+        testbed.expects_rescue_notice.set(false);
         testbed.set_faults(&[]);
         assert_old_cluster_serves(testbed).await;
     });
@@ -191,7 +191,7 @@ fn a_voter_that_has_lost_its_majority_for_30_seconds_stops() {
         rescue(testbed, Some(notice)).await;
         sleep(Duration::from_secs(20)).await;
 
-        testbed.expects_given_up.set(true);
+        testbed.expects_rescue_notice.set(true);
         assert!(testbed.node(1).wait_for_failure().await.contains("was given up"));
     });
 }

@@ -1,8 +1,8 @@
-//! Stops this node if its cluster was *given up*, which means that another one was rescued from it.
+//! Stops this node if it is shown a [`RescueNotice`], which says that another cluster was rescued from its own.
 //!
 //! Otherwise a site whose power returns would grant the same seats as the cluster that has replaced it. The node learns
-//! of the rescue when it dials the rescued node (see `peers::rescues`). It dials every member before it votes or serves,
-//! and then once a second.
+//! of the rescue when it dials the rescued node (see `peers::rescue_notices`). It dials every member before it votes
+//! or serves, and then once a second.
 //!
 //! A cluster that has been working all along does not stop, because it was only cut off from the rescued node, and its
 //! clients depend on it. Both clusters then report the problem, and the operator chooses one.
@@ -34,17 +34,17 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// What this node needs to decide whether it obeys the notice of a rescue, and the result.
-pub(crate) struct GivenUp {
+pub(crate) struct RescueNoticeCheck {
     /// See [`Options::trusted_cas`](crate::Options::trusted_cas).
     trusted_cas: Arc<Mutex<String>>,
     pub majority_time: MajorityTime,
     /// The rescued cluster beside which this node keeps running.
-    rival: Mutex<Option<String>>,
+    new_cluster: Mutex<Option<String>>,
 }
 
-impl GivenUp {
-    pub(crate) fn new(trusted_cas: Arc<Mutex<String>>) -> GivenUp {
-        GivenUp { trusted_cas, majority_time: MajorityTime::default(), rival: Mutex::default() }
+impl RescueNoticeCheck {
+    pub(crate) fn new(trusted_cas: Arc<Mutex<String>>) -> RescueNoticeCheck {
+        RescueNoticeCheck { trusted_cas, majority_time: MajorityTime::default(), new_cluster: Mutex::default() }
     }
 }
 
@@ -57,20 +57,23 @@ pub(crate) async fn check(shared: &Shared) {
         return stop(shared, notice);
     }
 
-    let rival = notice.map(|notice| notice.new_cluster);
-    let previous = std::mem::replace(&mut *shared.given_up.rival.lock(), rival.clone());
-    if rival != previous
-        && let Some(rival) = rival
+    let new_cluster = notice.map(|notice| notice.new_cluster);
+    let previous = std::mem::replace(&mut *shared.rescue_notice.new_cluster.lock(), new_cluster.clone());
+    if new_cluster != previous
+        && let Some(new_cluster) = new_cluster
     {
-        tracing::error!("cluster {rival} was rescued from this one, and both are running; see `quartermaster status`");
+        tracing::error!(
+            "cluster {new_cluster} was rescued from this one, and both are running; see `quartermaster status`"
+        );
     }
 }
 
 /// Returns a notice that the CA has signed for this cluster, and that the operator has not overridden.
 async fn binding_notice(shared: &Shared) -> Option<RescueNotice> {
-    let mut notices = shared.peers.rescues().received();
+    let mut notices = shared.peers.rescue_notices().received();
     notices.retain(|notice| {
-        notice.old_cluster == shared.peers.local().cluster && notice.verify(&shared.given_up.trusted_cas.lock()).is_ok()
+        notice.old_cluster == shared.peers.local().cluster
+            && notice.verify(&shared.rescue_notice.trusted_cas.lock()).is_ok()
     });
     if notices.is_empty() {
         return None;
@@ -88,7 +91,7 @@ async fn binding_notice(shared: &Shared) -> Option<RescueNotice> {
 /// Returns true if this node or any voter has been in a working majority for long enough.
 async fn has_lasting_majority(shared: &Shared) -> bool {
     let is_lasting = |time: Option<Duration>| time >= Some(MIN_MAJORITY_TIME);
-    if is_lasting(shared.given_up.majority_time.get()) {
+    if is_lasting(shared.rescue_notice.majority_time.get()) {
         return true;
     }
 
@@ -118,16 +121,17 @@ fn other_voters(shared: &Shared) -> Vec<u64> {
 /// although it never stopped working.
 pub(crate) fn note_majority(shared: &Shared) {
     let times = other_voters(shared).into_iter().filter_map(|voter| shared.peer_reports.current(voter).majority_time);
-    shared.given_up.majority_time.extend(times.max().unwrap_or_default());
+    shared.rescue_notice.majority_time.extend(times.max().unwrap_or_default());
 }
 
 /// Returns both clusters if this node runs beside one that was rescued from its own, or the other way around.
 pub(crate) fn two_clusters(shared: &Shared) -> Option<TwoClusters> {
     let own = || shared.peers.local().cluster.clone();
-    if let Some(new_cluster) = shared.given_up.rival.lock().clone() {
+    if let Some(new_cluster) = shared.rescue_notice.new_cluster.lock().clone() {
         return Some(TwoClusters { old_cluster: own(), new_cluster });
     }
-    shared.peers.rescues().running_old_cluster().map(|old_cluster| TwoClusters { old_cluster, new_cluster: own() })
+    let old_cluster = shared.peers.rescue_notices().running_old_cluster()?;
+    Some(TwoClusters { old_cluster, new_cluster: own() })
 }
 
 /// Stores the notice and stops the node. This blocks the replica's thread, so that the node casts no vote in between.
@@ -138,15 +142,15 @@ fn stop(shared: &Shared, notice: &RescueNotice) {
 
     // Without the file, a restarted node would serve again whenever it cannot reach the rescued one.
     let dir = &shared.storage.dirs.root;
-    if let Err(error) = Ballast::of(dir).lend(|| files::mark_given_up(dir, notice)) {
-        tracing::error!(%error, "cannot record that the cluster was given up");
+    if let Err(error) = Ballast::of(dir).lend(|| files::save_obeyed(dir, notice)) {
+        tracing::error!(%error, "cannot store the rescue notice");
     }
     shared.fail(&reason(dir, notice));
 }
 
 /// Returns an error if a node of `cluster` has stopped in this data directory, and the operator has not overridden that.
-pub(crate) fn check_not_given_up(dir: &Path, cluster: &str) -> Result<(), StartError> {
-    match files::given_up(dir, cluster).map_err(StartError::other)? {
+pub(crate) fn check_at_start(dir: &Path, cluster: &str) -> Result<(), StartError> {
+    match files::obeyed_rescue_notice(dir, cluster).map_err(StartError::other)? {
         Some(notice) => Err(StartError::Other(reason(dir, &notice))),
         None => Ok(()),
     }

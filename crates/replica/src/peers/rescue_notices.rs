@@ -1,7 +1,7 @@
 //! Carries the notice of a rescue from the rescued node to the old cluster's nodes.
 //!
 //! The rescued node keeps its id, its address and its certificate, so the old nodes go on dialing it. It includes the
-//! notice in its rejection of their greeting. `cluster::given_up` verifies the notice, and acts on it.
+//! notice in its rejection of their greeting. `cluster::rescue_notice` verifies the notice, and acts on it.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -22,7 +22,7 @@ const GONE_AFTER: Duration = Duration::from_secs(10);
 
 /// The notices that this node shows, and those that it was shown.
 #[derive(Default)]
-pub(crate) struct Rescues {
+pub(crate) struct RescueNotices {
     /// The rescues of this node's own data.
     own: OnceLock<Vec<RescueNotice>>,
     /// The old nodes that are dialing this one, by their cluster and id.
@@ -37,7 +37,7 @@ struct Caller {
     last: Instant,
 }
 
-impl Rescues {
+impl RescueNotices {
     /// Supplies the notices that `cluster rescue` has left in the data directory.
     pub(crate) fn set_own(&self, notices: Vec<RescueNotice>) {
         self.own.get_or_init(|| notices);
