@@ -35,7 +35,7 @@ COPY --from=build /image/node /
 USER 65532:65532
 VOLUME /data
 # A label cannot be computed during the build. `scripts/test` checks that this version is the binary's.
-ARG QM_VERSION=0.15.0
+ARG QM_VERSION=0.16.0
 ARG QM_REVISION
 LABEL org.opencontainers.image.title="Quartermaster" \
       org.opencontainers.image.description="A high-availability license server" \

@@ -8,7 +8,7 @@ settings:
   request_threads: 0
 tlsServerName: licenses.example
 rollout:
-  image: quartermaster:0.15.0
+  image: quartermaster:0.16.0
   podAnnotations: { linkerd.io/inject: disabled }
   resources: { limits: { memory: 128Mi } }
 job: { podAnnotations: { linkerd.io/inject: disabled } }

@@ -30,7 +30,7 @@ from packages.namespaces import rerun_isolated
 from packages.releases import commit_of
 from packages.stack import STEP_SECONDS
 
-IMAGE = "quartermaster:0.15.0"
+IMAGE = "quartermaster:0.16.0"
 OLD_IMAGE = "quartermaster:old"
 OLDER_IMAGE = "quartermaster:older"
 SERVICE = "quartermaster.licenses.svc"

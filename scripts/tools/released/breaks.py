@@ -14,7 +14,9 @@ class Break(NamedTuple):
     """Words from the entry that announces it, in the changelog's first section."""
 
 
-BREAKS: list[Break] = []
+BREAKS: list[Break] = [
+    Break(r".*keeps_places", "lacks the deprecated field `keeps_places`"),
+]
 
 
 def find(difference: str) -> Break | None:

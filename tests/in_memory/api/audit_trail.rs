@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quartermaster_api::DialectId;
 use quartermaster_core::domain::engine::record::Record;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_18};
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_replica::Page;
 use quartermaster_testkit::world::system;
 use serde_json::Value;
@@ -111,16 +111,6 @@ async fn every_route_that_changes_anything_leaves_a_record_with_its_caller() {
         );
     }
     assert!(unrecorded.is_empty(), "{unrecorded:#?}");
-}
-
-#[tokio::test]
-async fn a_request_for_a_change_is_only_recorded_under_rules_19() {
-    for (rules, is_recorded) in [(RULES_18, false), (NEWEST_RULES, true)] {
-        let cluster = Cluster::under(rules);
-        let before = cluster.in_memory.view().state.heads.seq;
-        cluster.ask_as("admin", "POST", "/api/v1/cluster/leader", r#"{"node": 1}"#).await;
-        assert_eq!(cluster.in_memory.view().state.heads.seq > before, is_recorded);
-    }
 }
 
 #[tokio::test]

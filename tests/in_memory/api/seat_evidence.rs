@@ -57,9 +57,9 @@ async fn finish(estate: &Estate, seat: &Value, ending: Option<&str>) {
     give_back(estate, seat, ending.map(|ending| ("quartermaster-job", ending)).as_slice()).await;
 }
 
-/// Returns a seat as `seat run` does before its job has started. Remove in 0.16: `refused`, which only 0.14 adds.
+/// Returns a seat as `seat run` does before its job has started.
 async fn return_unused(estate: &Estate, seat: &Value) {
-    give_back(estate, seat, &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")]).await;
+    give_back(estate, seat, &[("quartermaster-seat", "unused")]).await;
 }
 
 async fn warns_of(estate: &Estate, kind: &str) -> bool {
@@ -250,7 +250,7 @@ async fn an_unused_seat_withholds_nothing_and_uses_no_requeue() {
     for _ in 0..50 {
         return_unused(&estate, &holder).await;
         let again = take(&estate, 202, holder["client"].as_str().expect("a name"), 1).await;
-        assert_eq!(json!([again["seat"], again["position"], again["keeps_places"]]), json!([holder["seat"], 1, true]));
+        assert_eq!(json!([again["seat"], again["position"]]), json!([holder["seat"], 1]));
         holder = std::mem::replace(&mut next, again);
     }
     assert_eq!(states(&estate).await, ["a held", "b waiting", "last waiting"]);
@@ -288,7 +288,6 @@ async fn an_unused_licensed_seat_keeps_its_place_unless_it_was_borrowed() {
 
         let again = estate.ask(202, "POST sessions", request("a")).await;
         assert_eq!(again["position"], position);
-        assert_eq!(again["keeps_places"], true);
     }
 }
 

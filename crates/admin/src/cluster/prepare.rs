@@ -15,9 +15,7 @@ use quartermaster_client::types::{Cluster, Member};
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::is_name;
-use quartermaster_core::domain::state::RULES_19;
 use quartermaster_presentation::health::quoted;
-use quartermaster_replica::needs_upgrade;
 use quartermaster_server::setup::{
     IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
     served_hosts,
@@ -343,10 +341,6 @@ impl Prepare {
         cluster: &'a Cluster,
         wanted: Vec<TicketMember>,
     ) -> Result<Vec<Plan<'a>>, Failure> {
-        if self.standby && cluster.rules < RULES_19.number() {
-            return Err(Failure::refused(needs_upgrade("a standby").to_string()));
-        }
-
         let wanted = if self.replace {
             replace::resolve(cluster, wanted, self.api_port, self.peer_port)?
         } else {

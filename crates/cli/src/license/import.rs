@@ -9,7 +9,6 @@ use clap::Args;
 use quartermaster_client::types::{License, LicenseState, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::{
     Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, Step, name_and_id, short_id,
@@ -77,7 +76,7 @@ impl Import {
         fail_with(plan.decide(&choices, &installed)?.into_iter().map(Failure::from).collect())?;
 
         let given = Issuer::load_given(&client, keys).await?;
-        move_to_keys(&mut plan, &given, Rules::new(cluster.rules))?;
+        move_to_keys(&mut plan, &given)?;
 
         let algorithms = plan.changes().map(|step| step.unsigned().algorithm());
         let issuers = Issuer::choose(&client, given, algorithms.collect()).await?;
@@ -160,23 +159,13 @@ fn read(path: &Path) -> Result<Input, Failure> {
 }
 
 /// Lets the keys that the user has named sign the unchanged copies of other keys too, so that those can be retired.
-fn move_to_keys(plan: &mut Plan<'_>, given: &[Issuer], rules: Rules) -> Result<(), Failure> {
+fn move_to_keys(plan: &mut Plan<'_>, given: &[Issuer]) -> Result<(), Failure> {
     let has_other_key = |(copy, algorithm): &(&License, Algorithm)| {
         let issuer = given.iter().find(|issuer| issuer.public.algorithm == *algorithm);
         issuer.is_some_and(|issuer| copy.key.as_deref() != Some(issuer.public.id().as_str()))
     };
     let copies: Vec<&License> = plan.unchanged_copies().filter(has_other_key).map(|(copy, _)| copy).collect();
-
-    if rules.changes_license_keys() {
-        return Ok(plan.sign_again(&copies)?);
-    }
-    for copy in copies {
-        warnings::warn(&format!(
-            "{} keeps its old key until the cluster's upgrade is finalized; do not distrust that key yet",
-            name_and_id(copy)
-        ));
-    }
-    Ok(())
+    Ok(plan.sign_again(&copies)?)
 }
 
 /// Asks the cluster which of the new copies it would refuse.

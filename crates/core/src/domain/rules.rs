@@ -330,7 +330,6 @@ predicates! {
         /// A repeated request for a token moves its creation along with its expiry, so that its lifetime stays the same.
         keeps_lifetime_of_repeated_tokens,
     }
-    // The versions above have been released, so new predicates belong below, under `RULES_19`.
     RULES_19 {
         /// A role can have the right to save backups, and the role `admin` has it.
         has_backup_right,
@@ -338,9 +337,8 @@ predicates! {
         covers_days_before_a_stack,
         /// A license can replace itself with the signature of another key, while the old key is still trusted.
         changes_license_keys,
-        /// A rescue signs a notice, which stops the old cluster's nodes. They report how long their majority has worked.
+        /// A rescue signs a notice, which stops the old cluster's nodes.
         announces_rescues,
-        /// A request to promote, move or remove a node, or to make it the leader, is recorded before it is carried out.
-        records_node_requests,
     }
+    // The versions above have been released, so new predicates belong below, under `RULES_20`.
 }

@@ -59,11 +59,13 @@ pub const RULES_17: Rules = Rules::new(17);
 pub const RULES_18: Rules = Rules::new(18);
 /// The rules introduced in version 0.15.
 pub const RULES_19: Rules = Rules::new(19);
+/// The rules introduced in version 0.16.
+pub const RULES_20: Rules = Rules::new(20);
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: Rules = RULES_19;
+pub const NEWEST_RULES: Rules = RULES_20;
 /// The oldest rules under which a cluster serves clients' writes: those of the previous release. A cluster that is below
 /// them adopts them by itself. Older rules only decide the log entries that came before that.
-pub const OLDEST_SERVED_RULES: Rules = RULES_18;
+pub const OLDEST_SERVED_RULES: Rules = RULES_19;
 /// A cluster adopts a release's rules by itself once every member has run that release for this long.
 pub const FINALIZE_AFTER: Duration = Duration::from_secs(7 * 86_400);
 

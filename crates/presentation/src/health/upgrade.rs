@@ -87,7 +87,7 @@ mod tests {
 
     fn upgraded(id: u64, days: u64) -> Member {
         let running_ms = Some(days * DAY_MS);
-        Member { name: format!("n{id}"), applied_seq: Some(7), newest_rules: Some(19), running_ms, ..Member::default() }
+        Member { name: format!("n{id}"), applied_seq: Some(7), newest_rules: Some(20), running_ms, ..Member::default() }
     }
 
     fn old(id: u64, rules: u32) -> Member {
@@ -108,13 +108,13 @@ mod tests {
     fn an_upgrade_says_when_it_finalizes_or_what_holds_it_and_warns_after_30_days() {
         for (second, words) in [
             (upgraded(2, 2), "finalizes itself at about day 105, when n2 has run for 7 days"),
-            (old(2, 18), "upgrade the remaining nodes: n2"),
+            (old(2, 19), "upgrade the remaining nodes: n2"),
             (Member { down_since: Some(Timestamp::from_millis(1)), ..upgraded(2, 9) }, "nodes that are down: n2"),
             (Member { name: "n2".to_owned(), ..Member::default() }, "nodes that are down: n2"),
             (Member { holds_upgrade: true, ..upgraded(2, 9) }, "hold_upgrade is set on n2"),
         ] {
             for (days, expected) in [(29, Severity::Info), (30, Severity::Warn)] {
-                let (severity, step) = listed(18, [upgraded(1, days), second.clone()]).unwrap();
+                let (severity, step) = listed(19, [upgraded(1, days), second.clone()]).unwrap();
                 assert!(severity == expected && step.contains(words), "{days} days: {severity}, {step}");
             }
         }
@@ -124,7 +124,7 @@ mod tests {
     fn a_removal_moves_the_date_only_if_it_is_recent() {
         for (removed, words) in [(99, "day 106, 7 days after a member was removed"), (97, "day 105, when n2")] {
             let last_removal = Some(Timestamp::from_millis(removed * DAY_MS));
-            let cluster = Cluster { last_removal, ..cluster(18, [upgraded(1, 9), upgraded(2, 2)]) };
+            let cluster = Cluster { last_removal, ..cluster(19, [upgraded(1, 9), upgraded(2, 2)]) };
             let step = next_upgrade_step(&cluster, |time| format!("day {}", time.millis() / DAY_MS)).unwrap();
             assert!(step.contains(words), "{step}");
         }
@@ -132,17 +132,17 @@ mod tests {
 
     #[test]
     fn a_finalized_cluster_is_quiet_even_with_a_hold() {
-        assert_eq!(listed(19, [upgraded(1, 40), Member { holds_upgrade: true, ..upgraded(2, 40) }]), None);
-        assert_eq!(listed(18, [old(1, 18), old(2, 18)]), None);
+        assert_eq!(listed(20, [upgraded(1, 40), Member { holds_upgrade: true, ..upgraded(2, 40) }]), None);
+        assert_eq!(listed(19, [old(1, 19), old(2, 19)]), None);
     }
 
     #[test]
     fn only_rules_below_the_previous_release_are_a_problem() {
         let found = |rules| problems(&cluster(rules, [upgraded(1, 0), old(2, rules)]), |time| time.to_string());
-        assert_eq!(found(17), ["node n1 accepts no writes before rules version 18 is active"]);
-        assert_eq!(found(18), [""; 0]);
+        assert_eq!(found(18), ["node n1 accepts no writes before rules version 19 is active"]);
+        assert_eq!(found(19), [""; 0]);
 
         let says_to_stop = |rules| listed(rules, [upgraded(1, 0), old(2, rules)]).unwrap().1.contains("stop all nodes");
-        assert_eq!([says_to_stop(17), says_to_stop(18)], [true, false]);
+        assert_eq!([says_to_stop(18), says_to_stop(19)], [true, false]);
     }
 }

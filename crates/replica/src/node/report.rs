@@ -31,8 +31,7 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
     reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok() && !shared.peers.is_blocked(node));
     let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);
     let just_lost = reaches.iter().copied().filter(|&node| !responds(node)).collect();
-    let rules = shared.published.newest().state.rules;
-    let serves_rules = rules >= shared.oldest_served_rules();
+    let serves_rules = shared.published.newest().state.rules >= shared.oldest_served_rules();
 
     NodeReport {
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
@@ -46,7 +45,7 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
         takes_writes: Some(stats::quorum_lost(shared).is_none() && !shared.busy.get() && serves_rules),
         is_busy: shared.busy.get(),
         is_overloaded: shared.overload.is_current(),
-        majority_time: shared.rescue_notice.majority_time.get().filter(|_| rules.announces_rescues()),
+        majority_time: shared.rescue_notice.majority_time.get(),
         two_clusters: rescue_notice::two_clusters(shared),
         reaches: Some(reaches),
         just_lost,

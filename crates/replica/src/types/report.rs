@@ -40,7 +40,7 @@ pub struct NodeReport {
     pub is_busy: bool,
     /// True if the node has turned clients away within the last minute.
     pub is_overloaded: bool,
-    /// How long the node has been in a working majority; `None` if it is in none, and before rules version 19.
+    /// How long the node has been in a working majority; `None` if it is in none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub majority_time: Option<Duration>,
     /// Set if the node knows that a rescued cluster and the one that it was rescued from are both running.

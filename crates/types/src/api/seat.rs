@@ -202,10 +202,6 @@ pub struct Seat {
     /// started yet may be refused. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overcommitted: bool,
-    /// True for every queue entry: its client can return other seats as unused while it waits, and keep its places in
-    /// their queues. Deprecated, and removed in 0.16.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub keeps_places: bool,
     /// For a queue entry, why it has not started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<WaitReason>,

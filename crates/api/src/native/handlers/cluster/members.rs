@@ -124,7 +124,7 @@ impl Recorded {
 /// Records who asks for a change. A failure is only logged, because the change may be what makes the cluster take
 /// writes again.
 async fn record_request(call: &Call, node: u64, change: NodeChange, body: &[u8]) -> Result<Recorded> {
-    if call.head.dry_run || !call.view().state.rules.records_node_requests() {
+    if call.head.dry_run {
         return Ok(Recorded { has_failed: false });
     }
 

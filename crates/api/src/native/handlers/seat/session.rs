@@ -50,7 +50,6 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     let never_started = says_job_never_started(&call.head)?;
 
     let state = &call.view().state;
-    // A job that never started cannot have been refused, although the clients of 0.14 send both headers.
     let ending = if never_started {
         Some(Ending::Unused)
     } else if state.seats.evidence.sessions.contains_key(&id) {
@@ -120,7 +119,6 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             stale_source: None,
             bound: state.seats.bindings.types.contains_key(&session.seat_type),
             overcommitted: state.seats.is_overcommitted(&session.seat_type),
-            keeps_places: false,
             reason: None,
             limit_of: None,
         },
@@ -146,8 +144,6 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             stale_source: stale_source(state, &entry.seat_type),
             bound: false,
             overcommitted: false,
-            // Remove in 0.16: only `seat run` of 0.14 reads this.
-            keeps_places: true,
             reason: Some(shown_reason(state, &entry.seat_type, reason)),
             limit_of: if let WaitReason::Limit(limiter) = reason { Some(limiter.to_string()) } else { None },
         },

@@ -106,7 +106,7 @@ fn refuse_other_source(call: &Call) -> Option<Response> {
     let own = own_source(&call.view().state, &call.caller().actor.user);
     let scope = pattern::written(own.filter(|scope| **scope != requested)?);
 
-    // Agents of earlier releases expect the error code that the cluster would return if the reading were submitted.
+    // The error has the code that the cluster would return if the reading were submitted.
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
