@@ -31,6 +31,9 @@ pub const START: u64 = 20_779 * DAY_MS + DAY_MS / 2;
 /// The rules of a later release, which this build does not support.
 pub const NEXT_RULES: Rules = Rules::new(NEWEST_RULES.number() + 1);
 
+/// The time zones that a [`World`] knows, with the time of day in UTC at which their days begin. It treats others as UTC.
+pub const ZONES: [(&str, i64); 3] = [("UTC", 0), ("Etc/GMT-7", -7 * 3_600_000), ("Etc/GMT+9", 9 * 3_600_000)];
+
 /// Returns each version from `first` to the newest.
 pub fn rules_since(first: Rules) -> Vec<Rules> {
     (first.number()..=NEWEST_RULES.number()).map(Rules::new).collect()
@@ -127,12 +130,23 @@ impl World {
         Intent { id: IntentId { node: 1, run: 7, number: self.next }, actor, key, command, origin: None }
     }
 
+    /// Returns the stamp of a moment in the cluster's time zone.
+    pub fn stamp_at(&self, ms: u64) -> Stamp {
+        let zone = ZONES.iter().find(|(name, _)| self.ledger.state.settings.zone == *name);
+        let midnight = zone.map_or(0, |(_, midnight)| *midnight);
+        let shift = |at: Moment| Moment(at.0.saturating_add_signed(midnight));
+
+        let local = stamp(ms.saturating_add_signed(-midnight));
+        let Calendar { today, starts, ends } = local.calendar;
+        Stamp { at: Moment(ms), calendar: Calendar { today, starts: starts.map(shift), ends: shift(ends) }, ..local }
+    }
+
     /// Applies a batch as it would come from the log.
     pub fn batch(&mut self, intents: &[Intent]) -> Vec<AppliedRecord> {
         let rules = self.ledger.state.rules;
         let encoded: Vec<Bytes> = intents.iter().map(|intent| intent.encode(rules)).collect();
         let after_outage = std::mem::take(&mut self.after_outage);
-        let stamp = Stamp { times_set: self.ledger.state.times_set, after_outage, ..stamp(self.now) };
+        let stamp = Stamp { times_set: self.ledger.state.times_set, after_outage, ..self.stamp_at(self.now) };
         let batch = encode_batch(&stamp, &encoded);
         let (stamp, intents) = decode_batch(&batch).expect("a batch that was encoded decodes");
         let mut applied = Vec::new();

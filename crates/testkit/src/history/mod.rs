@@ -1,51 +1,106 @@
 //! Generators of arbitrary histories: any command, from any user, at any time.
 
+mod author;
 pub mod jobs;
 pub mod seats;
+mod subjects;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::account::user::{Right, TokenKind, UserCommand};
+use quartermaster_core::codec::sha256::{Hash, sha256};
+use quartermaster_core::domain::account::user::{Actor, Credential, Right, TokenKind, UserCommand};
 use quartermaster_core::domain::accounting::correction::{CorrectUsage, SlaveDay};
 use quartermaster_core::domain::cluster::node::{CreateTicket, JoinNode, NodeAddress, NodeCommand, TicketCommand};
 use quartermaster_core::domain::cluster::policy::{Choice, Policy};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
-use quartermaster_core::domain::command::{Command, IdempotencyKey};
+use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent};
+use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::license::in_force::{ReplaceLicense, StartGrant};
 use quartermaster_core::domain::license::term::IssueOrder;
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, Term};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves, Quota};
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
-use quartermaster_core::domain::state::RULES_10;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 
+use self::author::Author;
+use self::subjects::{FOCUSES, Focus};
 use crate::invariants;
 use crate::world::{DAY_MS, START, World, init, issuer, license, source_description, source_reading, system};
 
-/// One step of a history.
-#[derive(Debug, Clone)]
+/// One step of a history, which is one batch.
+#[derive(Debug, Clone, Default)]
 pub struct Step {
-    /// Generates steps of the leader's clock, in milliseconds.
+    /// How far the leader's clock moves before the batch, in milliseconds. An even number above 5,000 is an outage.
     pub clock: i64,
+    /// The sender, the idempotency key and the command of each intent.
     pub intents: Vec<(Who, Option<u8>, Command)>,
     /// True if the last intent is proposed again.
     pub again: bool,
 }
 
+/// The sender of an intent. Its credential is looked up when the step is applied.
 #[derive(Debug, Clone, Copy)]
 pub enum Who {
     System,
     Admin,
+    /// One of [`USERS`], with the current password.
     User(usize),
+    /// The administrator, with a password that is no longer valid.
     Stale,
+    /// The owner of the token with this id.
+    Token(u64),
+    /// One of [`USERS`], with an ID token.
+    IdToken(usize),
 }
 
-pub const USERS: [&str; 3] = ["ann", "bob", "cid"];
+impl Who {
+    fn actor(self, world: &World) -> Actor {
+        match self {
+            Who::System => system(),
+            Who::Admin => world.admin(),
+            Who::User(number) => world.user(USERS[number]),
+            Who::Stale => Actor { user: "admin".into(), credential: Credential::Password { version: 999 } },
+            Who::Token(id) => {
+                let token = world.ledger.state.accounts.tokens.get(id);
+                let (user, version) = token.map_or(("admin".into(), 1), |token| (token.user.clone(), token.version));
+                Actor { user, credential: Credential::Token { id, version } }
+            }
+            Who::IdToken(number) => Actor { user: USERS[number].into(), credential: Credential::IdToken },
+        }
+    }
+}
+
+pub const USERS: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];
+
+/// Returns a history of this many actions, which are mostly single commands. Consecutive seeds focus on different
+/// subjects.
+///
+/// The arguments fit the state that the history reaches if it begins under `rules`. It can also be run under other rules.
+pub fn generate(seed: u64, rules: Rules, actions: usize) -> Vec<Step> {
+    generate_about(&FOCUSES[seed as usize % FOCUSES.len()], seed, rules, actions)
+}
+
+fn generate_about(focus: &Focus, seed: u64, rules: Rules, actions: usize) -> Vec<Step> {
+    let mut author = Author::new(seed, rules);
+    let written = catch_unwind(AssertUnwindSafe(|| subjects::write(&mut author, focus, actions)));
+    let steps = author.into_steps();
+
+    // If a step has caused the panic, the test that runs the history must meet it, so that the history is shrunk.
+    if let Err(panic) = written
+        && catch_unwind(AssertUnwindSafe(|| run(rules, &steps))).is_ok()
+    {
+        std::panic::resume_unwind(panic);
+    }
+    steps
+}
+
 const SLAVES: [&str; 5] = ["AA-1", "AA-9", "BB-2", "CC-3", "DD-4"];
 /// Slaves, and patterns that overlap with them and with each other.
 const MEMBERS: [&str; 9] = ["AA-1", "AA-9", "BB-2", "CC-3", "DD-4", "A*", "AA-*", "AA-9*", "B*"];
@@ -150,7 +205,7 @@ fn a_report() -> impl Strategy<Value = Report> {
 }
 
 fn account() -> impl Strategy<Value = UserCommand> {
-    let users = || name(&USERS);
+    let users = || name(&USERS[..3]);
     let roles = || {
         vec(prop::sample::select(vec!["admin", "viewer", "reporter", "mine"]), 0..3)
             .prop_map(|roles| roles.into_iter().map(Name::from).collect::<Set<Name>>())
@@ -270,35 +325,7 @@ pub fn run(rules: Rules, steps: &[Step]) -> (World, Vec<u8>) {
     let mut world = World::under(rules);
     let mut halfway = Vec::new();
     for (number, step) in steps.iter().enumerate() {
-        world.now = world.now.saturating_add_signed(step.clock);
-        world.after_outage = step.clock > 5_000 && step.clock % 2 == 0;
-        let mut intents = Vec::new();
-        for (who, key, command) in &step.intents {
-            // The releases that have these commands keep them out of the log until their rules are active.
-            let needed = command.spec().since.map(|feature| feature.rules).filter(|needed| *needed >= RULES_10);
-            if needed.is_some_and(|needed| needed > world.ledger.state.rules) {
-                continue;
-            }
-
-            let actor = match who {
-                Who::System => system(),
-                Who::Admin => world.admin(),
-                Who::User(number) => world.user(USERS[*number]),
-                Who::Stale => quartermaster_core::domain::account::user::Actor {
-                    user: "admin".into(),
-                    credential: quartermaster_core::domain::account::user::Credential::Password { version: 999 },
-                },
-            };
-            let key = key.map(|key| IdempotencyKey {
-                key: format!("k{key}").into(),
-                body: sha256(&[format!("{command:?}").as_bytes()]),
-            });
-            intents.push(world.intent(actor, key, command.clone()));
-        }
-        if let Some(last) = intents.last().cloned().filter(|_| step.again) {
-            intents.push(last);
-        }
-        world.batch(&intents);
+        apply(&mut world, step);
         invariants::check(&world.ledger.state);
         if number == steps.len() / 2 {
             halfway = encode_chunks(&world.ledger.state)
@@ -307,4 +334,50 @@ pub fn run(rules: Rules, steps: &[Step]) -> (World, Vec<u8>) {
         }
     }
     (world, halfway)
+}
+
+/// Applies one step, without the commands that the active rules lack.
+pub fn apply(world: &mut World, step: &Step) {
+    world.now = world.now.saturating_add_signed(step.clock);
+    world.after_outage = step.clock > 5_000 && step.clock % 2 == 0;
+
+    let mut intents = Vec::new();
+    for (who, key, command) in &step.intents {
+        if command.spec().since.is_none_or(|feature| feature.rules <= world.ledger.state.rules) {
+            intents.push(intent(world, *who, *key, command));
+        }
+    }
+    if step.again {
+        intents.extend(intents.last().cloned());
+    }
+    world.batch(&intents);
+}
+
+/// Returns the intent that a node would propose for a request.
+pub fn intent(world: &mut World, who: Who, key: Option<u8>, command: &Command) -> Intent {
+    let key = key.map(|key| {
+        // A request does not contain the secret that the node generates for it.
+        let mut request = command.clone();
+        if let Some(secret) = secret_of(&mut request) {
+            *secret = Hash::default();
+        }
+        IdempotencyKey { key: format!("k{key}").into(), body: sha256(&[format!("{request:?}").as_bytes()]) }
+    });
+
+    let mut intent = world.intent(who.actor(world), key, command.clone());
+    if !matches!(who, Who::System) {
+        intent.origin = Some(Box::new(Origin { address: "::1".into(), ..Origin::default() }));
+    }
+    intent
+}
+
+/// Returns the hash of the token that a command creates.
+fn secret_of(command: &mut Command) -> Option<&mut Hash> {
+    match command {
+        Command::User(UserCommand::CreateToken { hash, .. }) | Command::Seat(SeatCommand::Claim { hash, .. }) => {
+            Some(hash)
+        }
+        Command::Seat(SeatCommand::Checkout { request, .. }) => request.hash.as_mut(),
+        _other => None,
+    }
 }
