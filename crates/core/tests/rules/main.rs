@@ -15,6 +15,7 @@ mod domain;
 mod fair_use;
 mod first_license;
 mod gates;
+mod generator;
 mod golden;
 mod idempotency;
 mod issues;

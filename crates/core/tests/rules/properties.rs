@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proptest::strategy::ValueTree as _;
 use quartermaster_core::domain::command::{Class, Command};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
@@ -188,86 +187,4 @@ proptest! {
         drop(decode_batch(&batch[..cut]));
         prop_assert!(Ledger::new().replay(bytes::Bytes::from(bytes)).is_err());
     }
-}
-
-const MIN_REFUSALS: usize = 31;
-const EVENTS: &[&str] = &[
-    "Accepted",
-    "Duplicate",
-    "Late",
-    "Refused(TooOld)",
-    "Refused(Overflow)",
-    "Refused(TimeRequired)",
-    "Refused(Unidentified)",
-    "Refused(NotYourSlave)",
-    "Refused(EpochClosed)",
-    "Refused(Conflict)",
-    "GapClosed",
-    "EpochClosed",
-    "DayClosed",
-    "LicenseStarted",
-    "LicenseExpired",
-    "ExpiryAccepted",
-    "UsageCorrected",
-    "WarningsReset",
-    "GroupActivated",
-    "PoolCreated",
-    "PoolEdited",
-    "PoolDeleted",
-    "SlaveEdited",
-    "SlaveForgotten",
-    "TokensEnded",
-    "LocksEnded",
-    "TicketsEnded",
-    "UserDeleted",
-    "RoleDeleted",
-    "KeyDistrusted",
-    "NodeJoined",
-    "NodeRemoved",
-    "Repeated",
-    "StateMarked",
-    "UserGroupPut",
-    "UserGroupMembers",
-    "UserGroupDeleted",
-];
-
-/// The properties above prove something only if the histories reach every event.
-#[test]
-fn histories_reach_every_event_and_most_refusals() {
-    let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let mut missing: BTreeSet<&str> = EVENTS.iter().copied().collect();
-    let mut refusals = BTreeSet::new();
-    for _ in 0..800 {
-        if missing.is_empty() && refusals.len() >= MIN_REFUSALS {
-            break;
-        }
-
-        let steps = vec(step(), 1..60).new_tree(&mut runner).expect("a history is made").current();
-        // The histories have too few epochs to close one under the newest rules.
-        let worlds = [FIRST_RULES, NEWEST_RULES].map(|rules| run(rules, &steps).0);
-        for stored in worlds.iter().flat_map(|world| &world.journal) {
-            let outcome = Record::decode(&stored.bytes).expect("the journal holds records").outcome;
-            match &outcome {
-                Outcome::Done(_) | Outcome::Counted(_) => {
-                    for event in outcome.events().iter() {
-                        let name = match event {
-                            Event::ReportCounted(report) => format!("{:?}", report.status),
-                            other => format!("{other:?}"),
-                        };
-                        let word = name.split(['(', ' ']).next().unwrap_or_default().to_owned();
-                        let word = if word == "Refused" { name } else { word };
-                        missing.remove(word.as_str());
-                    }
-                }
-                Outcome::Refused(refusal) => {
-                    refusals.insert(format!("{refusal:?}").split(' ').next().unwrap_or_default().to_owned());
-                }
-                Outcome::Repeated { .. } => {
-                    missing.remove("Repeated");
-                }
-            }
-        }
-    }
-    assert!(missing.is_empty(), "no history reaches {missing:?}");
-    assert!(refusals.len() >= MIN_REFUSALS, "{refusals:?}");
 }

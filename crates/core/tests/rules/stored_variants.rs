@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use crate::golden::golden_lines;
 
-const FORMAT: u8 = 1;
+pub(crate) const FORMAT: u8 = 1;
 /// The highest position that is encoded in one byte. No enum has that many variants.
 const UNUSED_POSITION: u8 = 250;
 
@@ -32,19 +32,30 @@ fn is_unused<T: DeserializeOwned + Debug>(tag: &[u8]) -> bool {
     sample::<T>(tag).is_err_and(|error| error.to_string().contains("variant index"))
 }
 
-/// Returns a sample of every variant below `tag`, so that a new one is found without being listed.
-fn samples<T: DeserializeOwned + Debug>(tag: &[u8]) -> Vec<(String, Vec<u8>)> {
+/// Returns the tag of every variant below `tag`, so that a new one is found without being listed.
+pub(crate) fn tags<T: DeserializeOwned + Debug>(tag: &[u8]) -> Vec<Vec<u8>> {
     let below = |position: u8| [tag, &[position]].concat();
     if !is_unused::<T>(&below(UNUSED_POSITION)) {
-        return vec![sample::<T>(tag).unwrap_or_else(|error| panic!("cannot make a sample of {tag:?}: {error}"))];
+        return vec![tag.to_vec()];
     }
 
-    let tags = (0..UNUSED_POSITION).map(below).take_while(|tag| !is_unused::<T>(tag));
-    tags.flat_map(|tag| samples::<T>(&tag)).collect()
+    let used = (0..UNUSED_POSITION).map(below).take_while(|tag| !is_unused::<T>(tag));
+    used.flat_map(|tag| tags::<T>(&tag)).collect()
+}
+
+fn samples<T: DeserializeOwned + Debug>() -> Vec<(String, Vec<u8>)> {
+    let sample =
+        |tag: Vec<u8>| sample::<T>(&tag).unwrap_or_else(|error| panic!("cannot make a sample of {tag:?}: {error}"));
+    tags::<T>(&[FORMAT]).into_iter().map(sample).collect()
+}
+
+/// Returns the [`variant_name`] of every variant.
+pub(crate) fn variant_names<T: DeserializeOwned + Debug>() -> Vec<String> {
+    samples::<T>().into_iter().map(|(name, _)| name).collect()
 }
 
 fn check<T: DeserializeOwned + Debug>(file: &str) {
-    for (name, bytes) in golden_lines(file, &samples::<T>(&[FORMAT])) {
+    for (name, bytes) in golden_lines(file, &samples::<T>()) {
         assert_eq!(
             codec::decode::<T>(FORMAT, &bytes).map(|value| variant_name(&value)),
             Ok(name),

@@ -26,6 +26,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::source::SourceCommand;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 
@@ -77,6 +78,8 @@ impl Who {
     }
 }
 
+const USUAL_ACTIONS: usize = 70;
+
 pub const USERS: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];
 
 /// Returns a history of this many actions, which are mostly single commands. Consecutive seeds focus on different
@@ -85,6 +88,18 @@ pub const USERS: [&str; 6] = ["ann", "bob", "cid", "dan", "eve", "fay"];
 /// The arguments fit the state that the history reaches if it begins under `rules`. It can also be run under other rules.
 pub fn generate(seed: u64, rules: Rules, actions: usize) -> Vec<Step> {
     generate_about(&FOCUSES[seed as usize % FOCUSES.len()], seed, rules, actions)
+}
+
+/// Returns the strategy for any history. It shrinks by dropping the intents of steps.
+pub fn any_history() -> impl Strategy<Value = Vec<Step>> {
+    let histories = any::<u64>().no_shrink().prop_map(|seed| generate(seed, NEWEST_RULES, USUAL_ACTIONS));
+    histories.prop_flat_map(|steps| {
+        let droppable = |step: Step| {
+            let empty = Step { clock: step.clock, ..Step::default() };
+            prop::bool::weighted(1.0).prop_map(move |is_kept| if is_kept { step.clone() } else { empty.clone() })
+        };
+        steps.into_iter().map(droppable).collect::<Vec<_>>()
+    })
 }
 
 fn generate_about(focus: &Focus, seed: u64, rules: Rules, actions: usize) -> Vec<Step> {
