@@ -10,11 +10,13 @@
 //! | choose the seeds of a model | [`seeds`], or [`for_each_seed`] |
 //! | choose the request threads of a node | [`request_threads`] |
 //! | test the domain rules | [`world`], [`history`] and [`invariants`] |
+//! | check that a state survives a restart | [`assert_durable`] |
 //! | check scenarios and transcripts | [`recording`] |
 //!
 //! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness`.
 
 mod command;
+mod durability;
 mod environment;
 pub mod history;
 mod http;
@@ -30,6 +32,7 @@ pub mod wal;
 pub mod world;
 
 pub use command::{Command, Process};
+pub use durability::assert_durable;
 pub use environment::{free_address, noon_zone, temp_dir, unix_seconds};
 pub use http::{Response, exchange, exchange_raw, parse_response};
 pub use mock::{MockRequest, MockServer, Reaction};

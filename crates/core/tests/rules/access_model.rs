@@ -21,7 +21,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_8, RULES_17, State};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, license, system};
 
 use crate::access::{job_with, put_group};
@@ -350,9 +350,7 @@ fn violations(rules: Rules, history: &[Step]) -> BTreeSet<Violation> {
         }
     }
 
-    let mut loader = Loader::default();
-    encode_chunks(model.state()).for_each(|chunk| loader.take(&chunk).expect("the chunk is valid"));
-    assert_eq!(loader.finish().expect("the checkpoint is complete").accounts, model.state().accounts);
+    assert_durable(model.state(), &model.world.journal);
     model.violations
 }
 

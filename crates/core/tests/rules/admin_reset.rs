@@ -8,10 +8,8 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
-use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{World, system};
+use quartermaster_testkit::{assert_durable, invariants};
 
 const HASH: &str = "$argon2id$new";
 
@@ -74,11 +72,7 @@ fn a_request_counts_once_and_is_remembered_by_checkpoints() {
     let lock = UserCommand::LockOut { user: "bob".into(), address: "::1".into(), for_ms: 60_000 };
     world.run(system(), user(lock));
 
-    let mut loader = Loader::default();
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    let loaded: State = loader.finish().expect("a state");
-    assert!(loaded == world.ledger.state, "resets, lock-outs and unlocked users are in it");
-    world.ledger.state = loaded;
+    assert_durable(&world.ledger.state, &world.journal);
     assert_eq!(world.run(system(), reset(1)), Outcome::Refused(Refusal::AdminResetUsed));
     assert!(is_done(&world.run(system(), reset(2))));
 }

@@ -22,6 +22,7 @@ use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_1
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::backlog::BacklogReport;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, restore, system};
 
 use crate::golden::{golden_lines, list};
@@ -260,4 +261,20 @@ fn the_checkpoints_of_later_rules_are_loaded_and_written_again_unchanged() {
         assert_eq!(encode_chunks(&state).collect::<Vec<_>>(), golden, "{name}");
         assert!(load(&golden) == state, "{name} is of the state that it was written from");
     }
+}
+
+#[test]
+#[should_panic(expected = r#"a replay changes these fields of the state: ["times_set"]"#)]
+fn a_change_without_a_record_is_found() {
+    let mut world = World::new();
+    world.ledger.state.times_set = 1;
+    assert_durable(&world.ledger.state, &world.journal);
+}
+
+#[test]
+#[should_panic(expected = r#"a checkpoint changes these fields of the state: ["pools"]"#)]
+fn derived_data_that_a_checkpoint_rebuilds_differently_is_found() {
+    let mut world = World::licensed(100);
+    world.ledger.state.pools.has_warnings = true;
+    assert_durable(&world.ledger.state, &world.journal);
 }

@@ -2,15 +2,14 @@
 
 use quartermaster_core::domain::accounting::late_usage;
 use quartermaster_core::domain::command::{Command, Intent};
-use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::ReportStatus::{Accepted, Duplicate};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus};
 use quartermaster_core::domain::state::{RULES_16, RULES_17};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, result_of};
 use quartermaster_core::domain::usage::batch::ReportBatch;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, START, World, report};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -191,17 +190,8 @@ fn checkpoints_and_replays_keep_the_bytes() {
         script.world.run(script.world.admin(), Command::ForgetSlave { slave: "removed".into() });
         let state = &script.world.ledger.state;
 
-        let mut loader = Loader::default();
-        encode_chunks(state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-        let mut replayed = Ledger::new();
-        for stored in &script.world.journal {
-            replayed.replay(stored.bytes.clone()).expect("a record");
-        }
-
-        for copy in [loader.finish().expect("a state"), replayed.state] {
-            let epochs = &copy.slaves.get(SLAVE).expect("a slave").epochs;
-            assert_eq!(Vec::from_iter(epochs.iter().map(|epoch| epoch.highest_bytes)), [Some(30), Some(5)]);
-            assert!(copy.accounting == state.accounting);
-        }
+        let epochs = &state.slaves.get(SLAVE).expect("a slave").epochs;
+        assert_eq!(Vec::from_iter(epochs.iter().map(|epoch| epoch.highest_bytes)), [Some(30), Some(5)]);
+        assert_durable(state, &script.world.journal);
     }
 }

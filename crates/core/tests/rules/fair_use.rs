@@ -7,7 +7,6 @@ use quartermaster_core::codec;
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::command::{Class, Command, CommandKind, IdempotencyKey};
-use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
@@ -20,9 +19,9 @@ use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Report, ReportRefusal, ReportStatus, Row};
 use quartermaster_core::domain::source::{Description, Meter, SourceCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_8};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 
 use crate::golden::golden_lines;
@@ -87,16 +86,6 @@ fn limited(world: &World) -> Vec<(&str, Limit)> {
     fair_use::limited(&world.ledger.state).map(|(user, limit)| (user.as_str(), limit)).collect()
 }
 
-/// The journal alone, and a checkpoint alone, give the same counters.
-pub(crate) fn assert_is_restored(world: &World) {
-    let (mut replayed, mut loader) = (Ledger::new(), Loader::default());
-    for stored in &world.journal {
-        assert_eq!(replayed.replay(stored.bytes.clone()).expect("it is well-formed").stored, *stored);
-    }
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("it is well-formed"));
-    assert!(replayed.state == world.ledger.state && loader.finish().expect("it is well-formed") == world.ledger.state);
-}
-
 pub(crate) fn checkout() -> Command {
     let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
     let overflow_policy = OverflowPolicy::Refuse;
@@ -151,7 +140,7 @@ fn a_slave_reports_8_pib_a_day_whether_its_account_is_bound_or_not() {
             (world.ledger.state.usage.today.bytes, limited(&world)),
             (8 * PIB + 7, vec![(user, Limit::UsageBytes)])
         );
-        assert_is_restored(&world);
+        assert_durable(&world.ledger.state, &world.journal);
         world.now += DAY_MS;
         assert_eq!(send(&mut world, user, [report("idx7", 5, 1)]), [COUNTED]);
         assert_eq!(limited(&world), []);
@@ -181,7 +170,7 @@ fn report_ids_are_limited_by_slave_and_by_account_for_each_hour() {
         assert_eq!(send(&mut world, user, with_ids(now, slave, 0..1)), [ReportStatus::Duplicate]);
         assert_eq!(send(&mut world, user, [report(slave, 1, 1)]), [COUNTED], "a sequence needs no id");
     }
-    assert_is_restored(&world);
+    assert_durable(&world.ledger.state, &world.journal);
     world.ledger.state.fair_use.load(Entry::Ids(("fleet".into(), "".into()), 999_999));
     assert_eq!(send(&mut world, "fleet", with_ids(now, "idx3", 0..2)), [COUNTED, TOO_MANY_IDS]);
     assert_eq!(send(&mut world, "idx1", with_ids(now, "idx1", 0..1)), [COUNTED]);
@@ -276,12 +265,12 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
         run(&mut world, "idx1", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
         world
             .run(system(), Command::User(UserCommand::LockOut { user: "ci".into(), address: "::1".into(), for_ms: 1 }));
-        assert_is_restored(&world);
+        assert_durable(&world.ledger.state, &world.journal);
         world.now += DAY_MS;
         run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
         let kinds = [CommandKind::ReturnSeat, CommandKind::LockOut, CommandKind::CountRefusals];
         assert_eq!(kinds.map(|kind| audit_records(&world, kind)), [kept + 2, kept + 1, usize::from(rules == RULES_8)]);
-        assert_is_restored(&world);
+        assert_durable(&world.ledger.state, &world.journal);
     }
 }
 
@@ -316,7 +305,7 @@ fn the_newest_description_counts_but_only_the_first_ones_of_a_day_are_audit_reco
     // Each of these has a little more than 200 KB, so the sixth passes 1 MiB.
     (0..9).for_each(|_| drop(describe(&mut world, "idx1", "idx1", meters(1_000, 200))));
     assert_eq!(audit_records(&world, CommandKind::DescribeSource), 16);
-    assert_is_restored(&world);
+    assert_durable(&world.ledger.state, &world.journal);
     spend(&mut world, "fleet", Consumption { description_bytes: 16 * MIB - 1, ..Consumption::default() });
     ["a", "b"].into_iter().for_each(|source| drop(describe(&mut world, "fleet", source, meters(1, 1))));
     assert_eq!(audit_records(&world, CommandKind::DescribeSource), 17);
@@ -406,7 +395,7 @@ fn a_binding_to_a_source_is_stored_and_ends_with_its_user() {
         ["lm", "other"].map(|source| is_done(&describe(&mut world, "fleet", source, meters(1, 1)))),
         [true, false]
     );
-    assert_is_restored(&world);
+    assert_durable(&world.ledger.state, &world.journal);
     run(&mut world, "admin", Command::User(UserCommand::DeleteUser { name }));
     assert!(world.ledger.state.accounts.sources.is_empty());
 }

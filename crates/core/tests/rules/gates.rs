@@ -8,7 +8,6 @@ use quartermaster_core::codec;
 use quartermaster_core::domain::accounting::settlement::Days;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::deadline::next_deadline;
-use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::gate::agent::{Agent, AgentKey, CheckIn, Problems, ReportedGate};
 use quartermaster_core::domain::gate::enforcement::{GateState, RecordedChange, state_of};
@@ -18,11 +17,11 @@ use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_11};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::PastDemand;
 use quartermaster_core::projection::accounting::verdict::of_quota;
 use quartermaster_core::projection::usage::UsageHistory;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, report};
 
 use crate::golden::golden_lines;
@@ -150,19 +149,12 @@ proptest! {
             let state = &world.ledger.state;
             let strictest = reported.values().copied().max().unwrap_or_default();
             prop_assert_eq!(state_of(state, &state.pools.by_name["web"]), strictest);
-
-            let mut loader = Loader::default();
-            encode_chunks(state).for_each(|chunk| loader.take(&chunk).unwrap());
-            prop_assert_eq!(&loader.finish().unwrap().gates, &state.gates);
         }
+        assert_durable(&world.ledger.state, &world.journal);
 
         world.pass();
         prop_assert!(next_deadline(&world.ledger.state) > Moment(world.now));
-        let mut replayed = Ledger::new();
-        for stored in &world.journal {
-            replayed.replay(stored.bytes.clone()).unwrap();
-        }
-        prop_assert!(replayed.state == world.ledger.state);
+        assert_durable(&world.ledger.state, &world.journal);
     }
 }
 
@@ -193,10 +185,6 @@ fn transient_slaves_expire_without_agents_only_under_the_new_rules() {
 
         assert_eq!(world.ledger.state.slaves.len(), remaining);
         assert!(next_deadline(&world.ledger.state) > Moment(world.now));
-        let mut replayed = Ledger::new();
-        for stored in &world.journal {
-            replayed.replay(stored.bytes.clone()).unwrap();
-        }
-        assert!(replayed.state == world.ledger.state);
+        assert_durable(&world.ledger.state, &world.journal);
     }
 }

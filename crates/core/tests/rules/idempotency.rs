@@ -15,9 +15,10 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::source::SourceCommand;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_core::domain::time::Moment;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 
-use crate::fair_use::{assert_is_restored, checkout};
+use crate::fair_use::checkout;
 
 /// The documented size of each table.
 const TABLE_KEYS: u64 = 200_000;
@@ -112,7 +113,7 @@ fn the_key_of_every_kind_of_report_is_honored_for_a_day_in_its_own_table() {
         let mut world = world(NEWEST_RULES);
         send(&mut world, "admin", "k", command.clone());
         assert_eq!(world.ledger.state.replies.keys.iter().count(), 0, "{command:?}");
-        assert_is_restored(&world);
+        assert_durable(&world.ledger.state, &world.journal);
 
         world.now += DAY_MS;
         assert_matches!(send(&mut world, "admin", "k", command.clone()), Outcome::Repeated { .. });
@@ -138,7 +139,7 @@ fn keys_from_before_and_after_the_upgrade_identify_their_requests() {
             assert_eq!(world.run_keyed(world.admin(), Some(key), other), Outcome::Refused(mismatch));
         }
     }
-    assert_is_restored(&world);
+    assert_durable(&world.ledger.state, &world.journal);
 }
 
 #[test]
@@ -206,7 +207,7 @@ fn only_a_key_from_rules_12_binds_the_arguments_of_the_query() {
                 send(&mut world, "admin", "key", revoke(!series)),
                 if rules == RULES_12 { mismatch } else { retry }
             );
-            assert_is_restored(&world);
+            assert_durable(&world.ledger.state, &world.journal);
         }
     }
 }

@@ -3,17 +3,16 @@
 use quartermaster_core::domain::accounting::late_usage::{self, MAX_STORED_BYTES, OTHER_INDEX};
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Class, Command};
-use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::event::{Event, ReportCounted};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{
     MAX_CLOSED_EPOCHS, MAX_OPEN_EPOCHS, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, Report, ReportRefusal, ReportStatus,
 };
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_17};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::{BacklogReport, LateUsageReported, result_of};
 use quartermaster_core::domain::usage::report::CountedReport;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, START, World, report, restore, system};
 
 const FIRST: Day = Day((START / DAY_MS) as u32);
@@ -69,15 +68,7 @@ fn forget(world: &mut World) {
 /// Returns the counted and the refused bytes of the first day. Also checks that a replay and a checkpoint keep them.
 fn totals(world: &World) -> (i64, u64) {
     let state = &world.ledger.state;
-    let mut replayed = Ledger::new();
-    for stored in &world.journal {
-        replayed.replay(stored.bytes.clone()).expect("a record");
-    }
-    assert!(replayed.state.accounting == state.accounting);
-
-    let mut loader = Loader::default();
-    encode_chunks(state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    assert!(loader.finish().expect("a state").accounting == state.accounting);
+    assert_durable(state, &world.journal);
 
     let counted = late_usage::counted(state, FIRST, FIRST).map(|late| late.bytes).sum();
     (counted, late_usage::refused(state, FIRST, FIRST).map(|late| late.bytes).sum())

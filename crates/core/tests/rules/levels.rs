@@ -8,10 +8,10 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::{Level, Report};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_12, RULES_13, RULES_14};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::accounting::missing_data;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, license, report, rules_since, system};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -169,8 +169,6 @@ proptest! {
             prop_assert_eq!(send(world, report), expected);
         }
 
-        let mut loader = Loader::default();
-        encode_chunks(&world.ledger.state).try_for_each(|chunk| loader.take(&chunk)).unwrap();
-        prop_assert_eq!(&loader.finish().unwrap().usage, &world.ledger.state.usage);
+        assert_durable(&world.ledger.state, &world.journal);
     }
 }

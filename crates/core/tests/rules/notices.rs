@@ -3,8 +3,8 @@
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::{self, Notice, NoticeKey, NoticeKind, ReportNotices};
 use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World};
 
 fn report(kind: NoticeKind, subject: &str) -> Command {
@@ -22,9 +22,7 @@ fn a_gap_is_kept_with_its_days_and_a_host_name_expires() {
     let today = world.ledger.state.calendar.today;
     assert!(notice::all(&world.ledger.state).all(|stored| (stored.notice.from, stored.notice.to) == (today, today)));
 
-    let mut loader = Loader::default();
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    assert!(loader.finish().expect("a state").accounting == world.ledger.state.accounting);
+    assert_durable(&world.ledger.state, &world.journal);
 
     let mut counts = Vec::new();
     for _ in 0..=MAX_DAYS {

@@ -16,8 +16,8 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::version::{Condition, Conditional};
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, system};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
@@ -366,7 +366,5 @@ fn a_checkpoint_keeps_rules_links_people_and_logins() {
     let mut world = world();
     login(&person(&mut world, "jane", "7", &["v"]));
     login(&job(&mut world, "batch", "42"));
-    let mut loader = Loader::default();
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a valid chunk"));
-    assert_eq!(loader.finish().expect("a whole checkpoint").accounts, world.ledger.state.accounts);
+    assert_durable(&world.ledger.state, &world.journal);
 }

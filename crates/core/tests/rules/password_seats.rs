@@ -11,9 +11,8 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10, RULES_11};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
-use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, World, system};
+use quartermaster_testkit::{assert_durable, invariants};
 
 use crate::oidc::{disable, login};
 use crate::seat_outages::{checkout, is_done, with_seats};
@@ -38,11 +37,7 @@ impl Site {
 
         let state = &self.world.ledger.state;
         invariants::check(state);
-        let mut loader = Loader::default();
-        for chunk in encode_chunks(state) {
-            loader.take(&chunk).expect("the chunk is valid");
-        }
-        assert_eq!(loader.finish().expect("the checkpoint is complete").accounts, state.accounts);
+        assert_durable(state, &self.world.journal);
         outcome
     }
 

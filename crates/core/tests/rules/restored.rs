@@ -11,9 +11,8 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
-use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
 
 const HOUR: u64 = 3_600_000;
@@ -31,12 +30,6 @@ fn restore(from: &str, to: &str, node: u64, now: u64, end_tokens: bool) -> Comma
     let address = NodeAddress { name: "new".into(), peer: "h:1".into(), api: "https://h:2".into() };
     let (from, cluster_id, now) = (from.into(), to.into(), Moment(now));
     Command::RestoreCluster(Box::new(RestoreCluster { from, seq: 3, cluster_id, node, address, end_tokens, now }))
-}
-
-fn reloaded(state: &State) -> State {
-    let mut loader = Loader::default();
-    encode_chunks(state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    loader.finish().expect("whole")
 }
 
 #[test]
@@ -94,13 +87,16 @@ fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
     let state = &world.ledger.state;
     assert!(state.accounts.tokens.is_empty(), "unless they are to end");
     assert_eq!(state.ancestors.iter().map(|known| known.cluster_id.as_str()).collect::<Vec<_>>(), ["new-1", "7f4c"]);
-    assert!(reloaded(state) == *state);
+    assert_durable(state, &world.journal);
 }
 
 #[test]
 fn a_standby_keeps_its_mark_until_it_is_promoted_or_rescued() {
     let mut world = world();
-    let standbys = |world: &World| reloaded(&world.ledger.state).nodes.standbys.into_iter().collect::<Vec<_>>();
+    let standbys = |world: &World| {
+        assert_durable(&world.ledger.state, &world.journal);
+        world.ledger.state.nodes.standbys.iter().copied().collect::<Vec<_>>()
+    };
     for _ in 2..=5 {
         let ticket = CreateTicket { hash: [1; 32], ttl_ms: HOUR };
         world.run(world.admin(), Command::Ticket(TicketCommand::CreateStandby(ticket)));
@@ -178,5 +174,5 @@ fn backups_do_not_overlap_and_the_newest_successful_one_counts() {
     assert_eq!(backups.last.as_ref().map(|last| (last.seq, last.ended)), Some((4, Moment(world.now))));
     let beyond = world.run(system(), end(1, 9_000, ""));
     assert_matches!(beyond, Outcome::Refused(Refusal::OutOfRange { .. }));
-    assert!(reloaded(&world.ledger.state) == world.ledger.state);
+    assert_durable(&world.ledger.state, &world.journal);
 }

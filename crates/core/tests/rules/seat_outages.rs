@@ -9,10 +9,9 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, World, seats, stamp};
+use quartermaster_testkit::{assert_durable, invariants};
 
 use crate::seat_tokens::{holder, token_of};
 
@@ -64,9 +63,7 @@ fn outage(world: &mut World, ms: u64) {
     (world.now, world.after_outage) = (world.now + ms, true);
     world.batch(&[]);
     invariants::check(&world.ledger.state);
-    let mut loader = Loader::default();
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    assert_eq!(loader.finish().expect("a state").seats, world.ledger.state.seats);
+    assert_durable(&world.ledger.state, &world.journal);
 }
 
 /// Serves without requests, as a leader does.

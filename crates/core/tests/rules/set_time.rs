@@ -6,7 +6,6 @@ use quartermaster_core::domain::account::user::{TokenKind, UserCommand};
 use quartermaster_core::domain::cluster::backup::{Backup, BackupCommand};
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::{License, LicenseStatus};
 use quartermaster_core::domain::name::Name;
@@ -15,8 +14,8 @@ use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_6};
 use quartermaster_core::domain::stored::batch::encode_batch;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment, Stamp};
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, START, World, decode_batch, license, report, seats, stamp, system};
 
 const YEARS: u64 = 1_800 * DAY_MS;
@@ -233,14 +232,7 @@ fn the_journal_and_checkpoints_give_the_same_state() {
     use_bytes(&mut world, 2, 7);
     set(&mut world, START + HOUR, START / DAY_MS + 1);
     use_bytes(&mut world, 3, 7);
-    let mut again = Ledger::new();
-    for stored in &world.journal {
-        again.replay(stored.bytes.clone()).expect("the next record");
-    }
-    assert_eq!(again.state_digest(), world.ledger.state_digest());
-    let mut loader = Loader::default();
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    assert!(loader.finish().expect("whole") == world.ledger.state);
+    assert_durable(&world.ledger.state, &world.journal);
 }
 
 #[test]

@@ -11,8 +11,8 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_8};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, stamp, system};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
@@ -185,10 +185,9 @@ fn expiry_is_remembered_since_rules_8_and_a_checkpoint_keeps_it() {
         let alive = add(&mut world, TokenKind::Api, 4, 90 * DAY_MS);
         record_use(&mut world, &[alive]);
         go_to(&mut world, DAY_MS);
-        let mut loader = Loader::default();
-        encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("it loads"));
-        let accounts = loader.finish().expect("it is whole").accounts;
-        assert_eq!(accounts, world.ledger.state.accounts);
+        assert_durable(&world.ledger.state, &world.journal);
+
+        let accounts = &world.ledger.state.accounts;
         assert_eq!([1, 2, 3, 4].map(|hash| accounts.expired_at(&[hash; 32])), [expected, expected, None, None]);
         assert_eq!(accounts.tokens.last_used().len(), usize::from(rules == RULES_8));
     }

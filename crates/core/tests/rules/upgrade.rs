@@ -21,6 +21,7 @@ use quartermaster_core::domain::stored::batch::encode_batch;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::stored::words::Word;
 use quartermaster_core::domain::time::Stamp;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{NEXT_RULES, START, World, decode_batch, report, restore, seats, stamp, system};
 
 use crate::golden::{backup, golden_lines};
@@ -133,9 +134,7 @@ fn unsupported_rules_stop_the_node_with_a_message() {
 fn the_first_release_cannot_load_upgraded_checkpoints() {
     for (world, format) in [(World::under(FIRST_RULES), 1), (upgraded(), 2)] {
         assert!(encode_chunks(&world.ledger.state).all(|chunk| chunk[0] == format));
-        let mut loader = Loader::default();
-        encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-        assert!(loader.finish().expect("whole") == world.ledger.state);
+        assert_durable(&world.ledger.state, &world.journal);
     }
 }
 

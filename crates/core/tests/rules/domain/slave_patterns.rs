@@ -8,7 +8,7 @@ use quartermaster_core::domain::name::{Map, Name, Set};
 use quartermaster_core::domain::pool::listing::Listing;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::slave::pattern::Patterns;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::World;
 
 proptest! {
@@ -44,10 +44,9 @@ fn patterns_and_owners_survive_a_checkpoint() {
         policy: None,
     };
     world.run(world.admin(), Command::CreatePool(create));
-    let mut loader = Loader::default();
-    encode_chunks(&world.ledger.state).for_each(|chunk| loader.take(&chunk).expect("a valid chunk"));
-    let pools = loader.finish().expect("a complete checkpoint").pools;
-    assert_eq!(pools, world.ledger.state.pools);
+    assert_durable(&world.ledger.state, &world.journal);
+
+    let pools = &world.ledger.state.pools;
     assert_eq!((pools.owners["web"].as_str(), pools.patterns.len()), ("team", 1));
     assert_eq!(pools.by_name["web"].members.named, Set::unit("/web-".into()), "the stored form must never change");
 }

@@ -4,10 +4,9 @@ mod model;
 mod scenarios;
 
 use quartermaster_core::domain::account::user::UserCommand;
-use quartermaster_core::domain::command::Command;
-use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::command::{Command, CommandKind, IntentId};
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::binding::{Binding, Count};
@@ -19,10 +18,9 @@ use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::seat::state::Seats;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_testkit::invariants;
-use quartermaster_testkit::world::{DAY_MS, World, seats};
+use quartermaster_testkit::world::{DAY_MS, World, seats, system};
+use quartermaster_testkit::{assert_durable, invariants};
 
 use crate::seat_outages::is_done;
 use crate::seat_tokens::holder;
@@ -75,7 +73,21 @@ impl Site {
         let count = Count { issued, outside: 0, unmatched: 0, at: now, until: now.plus_ms(DAY_MS) };
         let confirmed = self.seats().sessions.keys().copied().collect();
         let assessment = Box::new(Assessment { began: now, checked_out: 0, reserved: 0, queued: 0, confirmed });
-        evolve(&mut self.world.ledger.state, &Event::Seat(SeatEvent::Assessed { seat_type: SIM, count, assessment }));
+        let event = Event::Seat(SeatEvent::Assessed { seat_type: SIM, count, assessment });
+
+        let record = Record {
+            seq: self.world.ledger.state.heads.seq + 1,
+            at: self.world.ledger.state.now,
+            actor: system(),
+            intent: IntentId::NONE,
+            key: None,
+            kind: CommandKind::ReadSource,
+            outcome: Outcome::Done(vec![event]),
+            details: None,
+            is_demoted: false,
+        };
+        let applied = self.world.ledger.replay(record.encode()).expect("the record is the next one");
+        self.world.journal.push(applied.stored);
         self.world.batch(&[]);
     }
 
@@ -151,14 +163,11 @@ impl Site {
         queue::wait_reason(self.seats(), &self.seats().queue_entries[&id], Moment(self.world.now))
     }
 
-    /// Checks that a node that loads a checkpoint gets the same state, including every index.
+    /// Checks that a node that restarts gets the same state, including every index.
     fn check_restart(&self) {
         let state = &self.world.ledger.state;
         invariants::check(state);
-
-        let mut loader = Loader::default();
-        encode_chunks(state).for_each(|chunk| loader.take(&chunk).expect("a chunk that was encoded is taken"));
-        assert_eq!(loader.finish().expect("all chunks are there").seats, state.seats);
+        assert_durable(state, &self.world.journal);
     }
 }
 

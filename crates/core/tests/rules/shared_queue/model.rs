@@ -12,6 +12,7 @@ use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::queue::{self, MAX_PASSES};
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::sharing::Order;
+use quartermaster_testkit::invariants;
 
 use super::{SIM, Site, USERS, principal};
 use crate::seat_outages::is_done;
@@ -376,12 +377,11 @@ proptest! {
         let first = Step::Order(if is_fair { Order::Fair } else { Order::Arrival });
         let site = if is_bound { Site::bound(SEATS) } else { Site::licensed(SEATS) };
         let mut pair = Pair { site, model: Model { seats: SEATS, ..Model::default() }, is_bound };
-        for (number, step) in std::iter::once(&first).chain(&steps).enumerate() {
+        for step in std::iter::once(&first).chain(&steps) {
             pair.take(step);
             pair.check_positions();
-            if number % 3 == 0 {
-                pair.site.check_restart();
-            }
+            invariants::check(&pair.site.world.ledger.state);
         }
+        pair.site.check_restart();
     }
 }
