@@ -10,6 +10,7 @@ mod borrowed_seats;
 mod bounds;
 mod checkpoints;
 mod codec;
+mod command_enums;
 mod conflicts;
 mod domain;
 mod fair_use;
