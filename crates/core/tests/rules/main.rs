@@ -15,6 +15,7 @@ mod conflicts;
 mod domain;
 mod fair_use;
 mod first_license;
+mod frozen;
 mod gates;
 mod generator;
 mod golden;
