@@ -4,7 +4,6 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::{RULES_16, RULES_17};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::report;
 use serde_json::json;
@@ -107,10 +106,7 @@ async fn a_missed_day_is_settled_by_an_adjustment_of_its_pool() {
     }
     assert_eq!(listed(&estate).await, ["db-1 db missed 2026-12-01 2026-12-02"]);
 
-    let state = estate.cluster.in_memory.view().state;
-    let mut loader = Loader::default();
-    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    assert!(loader.finish().expect("a state").accounting == state.accounting);
+    estate.cluster.assert_durable();
 }
 
 #[tokio::test]

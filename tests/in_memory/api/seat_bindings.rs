@@ -4,7 +4,6 @@ use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_testkit::world::seats;
 use serde_json::{Value, json};
 
@@ -55,13 +54,6 @@ pub(super) async fn states(estate: &Estate) -> Vec<String> {
     lines(&estate.get("sessions").await["items"], &["client", "state"])
 }
 
-pub(super) fn assert_checkpoint_round_trips(estate: &Estate) {
-    let (state, mut loader) = (estate.cluster.in_memory.view().state, Loader::default());
-    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk loads"));
-    let loaded = loader.finish().expect("it is complete");
-    assert_eq!((&loaded.seats, &loaded.sources), (&state.seats, &state.sources));
-}
-
 #[tokio::test]
 async fn holders_are_matched_with_sessions_by_host() {
     let estate = bound(20, 1).await;
@@ -74,7 +66,7 @@ async fn holders_are_matched_with_sessions_by_host() {
     // One job has not checked out yet, one seat on its network is a desktop's, and two are reserved on the server.
     read(&estate, 20, 10, json!({"ci-1": 3, "ci-1.lab": 2, "10.0.0.6": 1, "desk": 1, "": 1})).await;
     assert_eq!(counts(&estate).await, "7 used, 6 outside, 3 unmatched, 6 free");
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
     let refused = take(&estate, 409, "ci-2", 7).await;
     assert_eq!(refused["error"]["numbers"], json!({"type": "sim", "asked": 7, "free": 6, "workers": 19}));
 
@@ -147,7 +139,7 @@ async fn nothing_is_granted_without_a_recent_reading() {
     assert_eq!((&binding["stale"], &binding["age_ms"]), (&json!(true), &json!(30 * SECOND)));
     assert!(lines(&estate.get("attention").await["items"], &["kind"]).contains(&"seats_paused".to_owned()));
     assert!(estate.cluster.in_memory.view().state.seats.ready.is_empty(), "a paused queue does not wake the leader");
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
 
     read(&estate, 2, 1, json!({"a": 1})).await;
     assert_eq!(states(&estate).await, ["a held", "c held"]);
@@ -166,7 +158,7 @@ async fn a_new_binding_uses_the_last_reading() {
 
     // The session outlasts the binding, and is matched again afterwards.
     estate.ask(204, "DELETE seats/sim/binding", json!({})).await;
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
     take(&estate, 409, "ci-1", 1).await;
     bind(&estate, 200, "sim", 1).await;
     read(&estate, 20, 5, json!({"desk": 3, "ci-1": 2})).await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::estate::{Estate, HOUR, lines};
 use super::fixture::{PASSWORD, basic};
-use super::seat_bindings::{assert_checkpoint_round_trips, bind, bound, states, take};
+use super::seat_bindings::{bind, bound, states, take};
 
 const INTERVAL: u64 = 30_000;
 
@@ -81,7 +81,7 @@ async fn a_lost_race_stops_grants_until_a_later_reading() {
     finish(&estate, &second, None).await;
     assert_eq!(estate.get("seats/sim").await["binding"]["withheld"], 1);
     take(&estate, 409, "impatient", 1).await;
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
 
     estate.at(15_000);
     read_late(&estate, 6_000, 10, 8, &[]).await;
@@ -96,7 +96,7 @@ async fn a_refused_job_keeps_its_place_and_a_successful_one_does_not() {
     let refused = take(&estate, 201, "a", 1).await;
     take(&estate, 202, "b", 1).await;
     finish(&estate, &refused, Some("refused")).await;
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
     let again = take(&estate, 202, "a", 1).await;
     assert_eq!(again["position"], 1);
 
@@ -209,7 +209,7 @@ async fn since_rules_12_the_history_omits_unused_requests_and_cancelled_jobs() {
 
         let history = estate.get("seats/sim/history").await;
         assert_eq!(lines(&history["items"], &["granted", "queued", "served", "true_denials"]), [expected]);
-        assert_checkpoint_round_trips(&estate);
+        estate.cluster.assert_durable();
     }
 }
 
@@ -284,7 +284,7 @@ async fn an_unused_licensed_seat_keeps_its_place_unless_it_was_borrowed() {
             estate.run(Command::Seat(SeatCommand::Borrow { id, for_ms: 60_000 }));
         }
         return_unused(&estate, &first).await;
-        assert_checkpoint_round_trips(&estate);
+        estate.cluster.assert_durable();
 
         let again = estate.ask(202, "POST sessions", request("a")).await;
         assert_eq!(again["position"], position);
@@ -315,7 +315,7 @@ async fn a_short_lease_only_replaces_the_default_of_a_bound_type_on_request() {
     assert_eq!(lease_minutes(&estate, "sim", true).await, 2);
     assert_eq!(lease_minutes(&estate, "sim", false).await, 15);
     assert_eq!(lease_minutes(&estate, "cad", true).await, 15);
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
 
     estate.ask(200, "PATCH seats/sim", json!({"lease_ms": 600_000})).await;
     assert_eq!(lease_minutes(&estate, "sim", true).await, 10);
@@ -332,7 +332,7 @@ async fn a_client_cannot_stay_first_by_claiming_refusals() {
         read(&estate, 1, 0, &[]).await;
     }
     assert_eq!(states(&estate).await, ["b held", "a waiting"]);
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
 }
 
 #[tokio::test]
@@ -457,7 +457,7 @@ async fn figures(jobs: &[u64], must_wait: bool) -> Value {
     }
     read(&estate, 20, 0, &[]).await;
     let during = estate.get("seats/sim").await;
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
 
     estate.at(600_000);
     for seat in &seats {

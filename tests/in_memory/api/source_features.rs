@@ -8,7 +8,6 @@ use quartermaster_replica::Page;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};
-use super::seat_bindings::assert_checkpoint_round_trips;
 
 const ALL: Page = Page { after: 0, limit: 100 };
 const SOON: &str = "2026-12-01T00:00:00.000Z";
@@ -58,7 +57,7 @@ async fn the_journal_grows_with_the_changes_and_its_audit_records_name_no_users(
     assert!(journal().iter().any(names_user));
     assert!(!estate.cluster.in_memory.audit_records(ALL).0.iter().any(names_user));
     assert!(!estate.get("journal").await.to_string().contains("private-name"));
-    assert_checkpoint_round_trips(&estate);
+    estate.cluster.assert_durable();
 
     let fullest = estate.get("source-features?limit=2").await;
     assert_eq!(lines(&fullest["items"], &["feature", "used", "reserved", "issued"]), ["f7 8 2 10", "f9 1 0 11"]);

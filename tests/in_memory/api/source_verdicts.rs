@@ -2,7 +2,6 @@
 
 use std::assert_matches;
 
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};
@@ -49,9 +48,7 @@ async fn a_verdict_outlasts_failed_readings_and_restarts() {
     let violation =
         "source_violation source s: the server is in violation of its license: m has 5 of 5 warnings in 30 days";
     assert_eq!(attention(&estate).await, [violation]);
-    let (state, mut loader) = (estate.cluster.in_memory.view().state, Loader::default());
-    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).unwrap());
-    assert_eq!(loader.finish().unwrap().sources, state.sources);
+    estate.cluster.assert_durable();
 
     post(&estate, "s", reading(1, &Value::Null)).await;
     let source = estate.get("sources/s").await;

@@ -2,7 +2,6 @@
 
 use std::assert_matches;
 
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use serde_json::{Value, json};
 
 use super::estate::{Estate, lines};
@@ -54,9 +53,7 @@ async fn days_keep_peaks_and_omit_gaps() {
     read(&estate, "gauge", &[], false, Some(1)).await;
     assert_eq!(days("gauge").await, ["2026-11-24 5", "2027-12-27 1"]);
 
-    let (state, mut loader) = (estate.cluster.in_memory.view().state, Loader::default());
-    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).unwrap());
-    assert_eq!(loader.finish().unwrap().sources, state.sources);
+    estate.cluster.assert_durable();
     estate.set_back(3 * DAY);
     assert_eq!(days("gauge").await, ["2026-11-24 5"]);
 }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::BacklogReport;
 use quartermaster_testkit::{is_seed_count_chosen, seeds, world};
@@ -103,7 +102,7 @@ impl Run {
             }
         }
         run.compare().await;
-        run.check_checkpoint();
+        run.pair.cluster.assert_durable();
 
         // Undoing everything restores every figure and warning, also in the archive.
         let model = &run.pair.model;
@@ -364,13 +363,6 @@ impl Run {
         let expected = self.ever_withdrawn.iter().map(|(day, subject)| format!("{subject} for {}", days[*day].date));
         let expected = expected.collect();
         self.pair.check("report", "withdrawals", found.into_iter().map(str::to_owned).collect(), expected);
-    }
-
-    fn check_checkpoint(&self) {
-        let state = self.pair.cluster.in_memory.view().state;
-        let mut loader = Loader::default();
-        encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-        assert!(loader.finish().expect("a whole checkpoint").accounting == state.accounting);
     }
 }
 

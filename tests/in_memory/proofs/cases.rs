@@ -129,7 +129,7 @@ async fn a_saved_proof_counts_again_when_time_is_set_back() {
     site.borrow(None, 7 * DAY).await;
     site.customer.set_clock(30 * DAY as i64);
     assert_eq!(site.start(None).await, "wrong_clock");
-    site.customer.check_checkpoint();
+    site.customer.cluster.assert_durable();
     site.customer.set_clock(0);
     assert_eq!(site.renew().await, ["overused"]);
     site.customer.pass(7 * DAY, true);

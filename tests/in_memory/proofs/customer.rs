@@ -15,7 +15,6 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_replica::Replica;
 use quartermaster_signing::claims::ClaimsFile;
@@ -168,11 +167,5 @@ impl Customer {
         if is_back {
             assert!(self.accepts(Command::SetTime(self.cluster.in_memory.right_time())));
         }
-    }
-
-    pub(super) fn check_checkpoint(&self) {
-        let (state, mut loader) = (self.state(), Loader::default());
-        encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-        assert_eq!(loader.finish().expect("a state").seats.covers, state.seats.covers);
     }
 }

@@ -69,7 +69,7 @@ pub(super) async fn play(seed: u64, rules: Rules, verifiers: &mut Verifiers) -> 
         let state = history.customer.state();
         history.excuse(|proof| !proof.is_saved && !state.seats.sessions.contains_key(&proof.verified.seat));
     }
-    history.customer.check_checkpoint();
+    history.customer.cluster.assert_durable();
     history.excess()
 }
 

@@ -25,7 +25,7 @@ async fn accepting_a_gap_leaves_the_overlap_of_another_slave_open() {
 
     assert_eq!(accept(&estate, "web-2", (0, 9)).await, 204);
     assert_eq!(bill(&estate).await, (200, true));
-    check_checkpoint(&estate);
+    estate.cluster.assert_durable();
 
     let records = estate.get("journal?kind=adjust_usage&object=web-2").await["records"].clone();
     assert_eq!(lines(&records[0]["events"], &["event", "slave"]), ["losses_accepted web-2"]);

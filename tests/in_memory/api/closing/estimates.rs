@@ -40,7 +40,7 @@ async fn one_command_drops_the_rest_of_a_whole_outage_and_keeps_its_move() {
     let days = "usage adjust --from 2026-11-29 --to 2026-12-01 --slave web-1";
     let expected = ["--drop-estimate", "--add 0B"].map(|change| format!("{days} {change} --reason TEXT"));
     assert_eq!(commands(&statement(&estate).await), expected);
-    check_checkpoint(&estate);
+    estate.cluster.assert_durable();
 
     for _ in 0..2 {
         assert_eq!(change(&estate, "web-1", (7, 9), "drop_estimate", json!(true)).await, 200);
@@ -70,7 +70,7 @@ async fn a_stray_byte_erases_no_estimate_and_its_rest_can_be_accepted() {
 async fn the_end_of_a_silence_holds_its_estimates_even_if_the_slave_is_then_forgotten() {
     let estate = estimated(NEWEST_RULES).await;
     assert_eq!(change(&estate, "web-1", (2, 2), "set_bytes", json!(25)).await, 200);
-    check_checkpoint(&estate);
+    estate.cluster.assert_durable();
     estate.at(15 * DAY);
     estate.report("web-1", 10).await;
     assert_eq!(open(&estate).await, ["web 2026-11-29 2026-12-01 110"], "day 2 was not part of the silence");

@@ -6,7 +6,6 @@ mod model;
 mod tasks;
 
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::Date;
 use serde_json::{Value, json};
@@ -107,11 +106,4 @@ async fn send_refused(estate: &Estate, slave: &str, day: u64, bytes: u64) {
     let report = json!({"slave": slave, "sequence": bytes, "time": time(day), "rows": [{"bytes": bytes}]});
     let response = estate.ask(200, "POST usage/late", json!({"reports": [{"report": report}]})).await;
     assert_eq!(response["results"][0]["reason"], "forgotten", "{response}");
-}
-
-fn check_checkpoint(estate: &Estate) {
-    let state = estate.cluster.in_memory.view().state;
-    let mut loader = Loader::default();
-    encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-    assert!(loader.finish().expect("a whole checkpoint").accounting == state.accounting);
 }

@@ -194,7 +194,7 @@ async fn corrections_and_acceptances_in_a_large_pool_agree_with_the_ledger() {
             run.act().await;
             seen.iter_mut().zip(run.compare().await).for_each(|(seen, has_rows)| *seen |= has_rows);
         }
-        check_checkpoint(&run.estate);
+        run.estate.cluster.assert_durable();
     }
     assert_eq!(seen, [true; 4], "the histories contain open and accepted gaps and estimates");
 }

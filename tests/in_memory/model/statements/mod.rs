@@ -15,7 +15,6 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7, RULES_12};
-use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::BacklogReport;
 use quartermaster_testkit::seeds;
@@ -322,11 +321,9 @@ impl Run {
         self.compare(from, to).await;
     }
 
-    /// Checks that a checkpoint preserves the figures, and notes the cases that the model's state shows.
+    /// Checks that the state survives a restart, and notes the cases that the model's state shows.
     fn finish(&mut self) {
-        let (state, mut loader) = (self.pair.cluster.in_memory.view().state, Loader::default());
-        encode_chunks(&state).for_each(|chunk| loader.take(&chunk).expect("a chunk"));
-        assert!(loader.finish().expect("a state").accounting == state.accounting);
+        self.pair.cluster.assert_durable();
 
         let model = &self.pair.model;
         let is_used = |pool: &usize| (0..model.days.len()).any(|day| model.pool_used(day, *pool) > 0);
