@@ -91,6 +91,27 @@ fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
 }
 
 #[test]
+fn a_token_that_is_claimed_after_a_restore_replaces_the_ended_one() {
+    let mut world = world();
+    let request = Checkout {
+        seat_type: Some("review".into()),
+        workers: None,
+        overflow_policy: OverflowPolicy::Refuse,
+        hash: Some([5; 32]),
+        queue: false,
+        address: "::1".into(),
+        client: "".into(),
+    };
+    world.run(world.admin(), Command::Seat(SeatCommand::Checkout { request, short_lease: false }));
+    world.run(system(), restore("7f4c", "new", 2, world.now, true));
+    world.run(world.admin(), Command::Seat(SeatCommand::Claim { id: 1, hash: [6; 32] }));
+
+    let state = &world.ledger.state;
+    assert_eq!(Vec::from_iter(state.seats.tokens.clone()), [(2, 1)], "only the second token leads to the seat");
+    assert_durable(state, &world.journal);
+}
+
+#[test]
 fn a_standby_keeps_its_mark_until_it_is_promoted_or_rescued() {
     let mut world = world();
     let standbys = |world: &World| {

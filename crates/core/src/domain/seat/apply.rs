@@ -183,7 +183,10 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
         SeatEvent::Claimed { id, token, until, .. } => {
             renewed(seats, *id, *until, now, today);
             if let Some(session) = seats.sessions.get_mut(id) {
-                Arc::make_mut(session).token = Some(*token);
+                // The id changes if a restore has ended the earlier token.
+                if let Some(earlier) = Arc::make_mut(session).token.replace(*token) {
+                    seats.tokens.remove(&earlier);
+                }
                 seats.tokens.insert(*token, *id);
             }
         }
