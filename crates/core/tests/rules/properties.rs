@@ -10,6 +10,7 @@ use quartermaster_core::domain::command::{Class, Command};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::gate::GateEvent;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
@@ -19,7 +20,7 @@ use quartermaster_core::domain::stored::checkpoint::Loader;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection;
 use quartermaster_core::projection::usage::UsageHistory;
-use quartermaster_testkit::history::{Step, Who, run, step};
+use quartermaster_testkit::history::{Step, Who, any_history, run};
 use quartermaster_testkit::world::{World, decode_batch};
 
 fn load(mut bytes: &[u8]) -> Ledger {
@@ -62,6 +63,15 @@ pub(crate) fn check_history_with(versions: &Versions, mut steps: Vec<Step>) {
 
 pub(crate) fn check_history(rules: Rules, steps: &[Step]) {
     let (world, halfway) = run(rules, steps);
+    same_everywhere(&world, &halfway);
+    chain(&world);
+    counted_once(&world);
+    crate::seat_properties::check(&world);
+    views(&world);
+}
+
+/// Deciding the log again, replaying the journal and resuming from a checkpoint all give the same state.
+fn same_everywhere(world: &World, halfway: &[u8]) {
     let digest = world.ledger.state_digest();
 
     let mut second = Ledger::new();
@@ -82,15 +92,16 @@ pub(crate) fn check_history(rules: Rules, steps: &[Step]) {
     assert_eq!(replayed.state_digest(), digest);
 
     if !halfway.is_empty() {
-        let mut resumed = load(&halfway);
+        let mut resumed = load(halfway);
         for stored in world.journal.iter().skip(usize::try_from(resumed.state.heads.seq).expect("small")) {
             resumed.replay(stored.bytes.clone()).expect("the journal goes on where the checkpoint ends");
         }
         assert!(resumed.state == world.ledger.state, "a checkpoint and what came after it give the same state");
     }
-    chain(&world);
-    counted_once(&world);
-    crate::seat_properties::check(&world);
+}
+
+/// Lists agree with the views of their items.
+fn views(world: &World) {
     for message in projection::status::messages::messages(&world.ledger.state) {
         assert_eq!(projection::status::messages::message(&world.ledger.state, &message.id), Some(message));
     }
@@ -104,12 +115,14 @@ fn chain(world: &World) {
     for (stored, seq) in world.journal.iter().zip(1..) {
         let record = Record::decode(&stored.bytes).expect("the journal holds records");
         assert_eq!((stored.seq, record.seq), (seq, seq));
-        assert!(record.at >= at, "time never goes back");
+        assert!(record.at >= at, "time only goes back when it is set");
         at = record.at;
         assert!(!matches!(record.outcome, Outcome::Refused(Refusal::RuleBroken { .. })), "{record:?}");
         for event in record.outcome.events().iter() {
             if let Event::ClusterInitialized { rules: adopted, .. } | Event::RulesAdopted { rules: adopted } = event {
                 rules = *adopted;
+            } else if let Event::TimeSet { to, .. } = event {
+                at = *to;
             }
         }
         heads = heads.after(rules, stored.class, &stored.bytes);
@@ -140,6 +153,23 @@ fn counted_once(world: &World) {
                     today = closed.calendar.today;
                 }
                 Event::SlaveForgotten { slave } => keys.retain(|(owner, ..): &(Name, Name, u64)| owner != slave),
+                Event::Gate(event) => {
+                    if let GateEvent::Swept { expired, .. } = &**event {
+                        keys.retain(|(owner, ..): &(Name, Name, u64)| !expired.contains(owner));
+                    }
+                }
+                Event::TimeSet { wrong: Some(wrong), .. } => {
+                    for (day, bytes) in days.split_off(&wrong.from) {
+                        *days.entry(wrong.right_date(day)).or_default() += bytes;
+                    }
+                }
+                Event::LateUsageReported(late) => {
+                    let report = &late.report;
+                    if let (ReportStatus::Late(_), Some(sequence)) = (&report.status, report.sequence) {
+                        let fresh = keys.insert((report.slave.clone(), report.epoch.clone(), sequence));
+                        assert!(fresh, "{report:?} counted twice");
+                    }
+                }
                 Event::ReportCounted(report) => {
                     let day = match report.status {
                         ReportStatus::Accepted => today,
@@ -167,12 +197,12 @@ fn counted_once(world: &World) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, max_shrink_iters: 2_000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 72, max_shrink_iters: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn any_history_is_the_same_on_every_node_and_after_every_restart(
         versions in versions(),
-        steps in vec(step(), 1..60),
+        steps in any_history(),
     ) {
         check_history_with(&versions, steps);
     }

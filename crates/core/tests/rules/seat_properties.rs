@@ -143,16 +143,17 @@ pub(crate) fn check(world: &World) {
         ledger.replay(stored.bytes.clone()).expect("a record that was applied is replayed");
         let Outcome::Done(events) = &record.outcome else { continue };
         for event in events {
-            match event {
-                Event::Seat(event) => holdings.apply(event, &ledger.state),
-                Event::TokensEnded { .. } | Event::UserDeleted { .. } => {
-                    holdings.held.retain(|id, _| ledger.state.seats.sessions.contains_key(id));
-                    holdings.waiting.retain(|id, _| ledger.state.seats.queue_entries.contains_key(id));
-                    holdings.hashes.retain(|_, id| ledger.state.seats.sessions.contains_key(id));
-                }
-                _other => {}
+            if let Event::Seat(event) = event {
+                holdings.apply(event, &ledger.state);
             }
         }
+        // These events end seats without naming them.
+        if events.iter().any(|event| matches!(event, Event::TokensEnded { .. } | Event::UserDeleted { .. })) {
+            holdings.held.retain(|id, _| ledger.state.seats.sessions.contains_key(id));
+            holdings.waiting.retain(|id, _| ledger.state.seats.queue_entries.contains_key(id));
+            holdings.hashes.retain(|_, id| ledger.state.seats.sessions.contains_key(id));
+        }
+
         let (now, held) = (&ledger.state.seats, &before.seats);
         for (seat_type, tally) in &now.tallies {
             let (kind, was) = (now.types.get(seat_type), held.tally(seat_type));
@@ -173,6 +174,13 @@ impl Holdings {
         for view in projection::seat::types(state) {
             let of_type = self.held.values().filter(|(seat_type, _)| *seat_type == view.seat_type.name);
             let (held, workers) = of_type.fold((0, 0), |sum, (_, workers)| (sum.0 + 1, sum.1 + workers));
+            // A bound type also has seats that are held outside the cluster.
+            if view.bound.is_some() {
+                assert_eq!(view.used, workers, "workers of {}", view.seat_type.name);
+                assert!(view.free + workers <= view.seat_type.count.max(workers), "seats of {}", view.seat_type.name);
+                continue;
+            }
+
             assert_eq!(view.free + held, view.seat_type.count.max(held), "seats of {}", view.seat_type.name);
             assert_eq!(
                 view.free_workers + workers,
@@ -211,7 +219,11 @@ impl Holdings {
                 self.held.insert(session.id, (session.seat_type.clone(), session.workers));
             }
             SeatEvent::Queued { entry } => {
-                assert!(self.seen.insert(entry.id), "an id is given once");
+                // A job of a bound type gets its id back if it asks again, and keeps its place that way.
+                let may_return = after.seats.bindings.is_external(&entry.seat_type)
+                    && !self.held.contains_key(&entry.id)
+                    && !self.waiting.contains_key(&entry.id);
+                assert!(self.seen.insert(entry.id) || may_return, "an id is given once");
                 self.waiting.insert(entry.id, (entry.seat_type.clone(), entry.rank));
             }
             SeatEvent::Ended { ids, cause } => {

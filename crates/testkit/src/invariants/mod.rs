@@ -43,7 +43,9 @@ fn licenses(state: &State) {
         let all = state.licensing.licenses.values().filter(of_product);
         let (waiting, begun): (Vec<_>, Vec<_>) =
             all.partition(|license| state.licensing.deadlines.contains(&(license.starts, license.id)));
-        assert!(begun.len() <= 1 && waiting.len() <= 1, "two licenses of {seat_type:?} are in force or wait");
+        assert!(begun.len() <= 1, "two licenses of {seat_type:?} are in force");
+        // If the time is set back to before its start, the license that was in force waits beside its renewal.
+        assert!(waiting.len() <= 1 + state.times_set as usize, "two licenses of {seat_type:?} wait");
     }
     for license in state.licensing.licenses.values() {
         let series = (license.format, license.issue.clone());
@@ -154,6 +156,7 @@ fn stacks(state: &State) {
 fn indexes(state: &State) {
     let mut rebuilt = Tokens::default();
     state.accounts.tokens.by_id().values().for_each(|token| rebuilt.insert(token.clone()));
+    state.accounts.tokens.last_used().iter().for_each(|(id, at)| rebuilt.set_last_used(*id, *at));
     assert_eq!(rebuilt, state.accounts.tokens, "tokens are found by hash, owner and deadline, and are counted");
     assert!(state.accounts.tokens.is_consistent() && state.accounts.locks.is_consistent());
     assert!(state.replies.intents.is_consistent() && state.replies.keys.is_consistent());

@@ -95,14 +95,24 @@ fn indexes(seats: &Seats) {
     assert!(seats.sessions.keys().chain(seats.queue_entries.keys()).all(|id| *id <= seats.last));
 }
 
-/// A session's token lives exactly as long as the session, and both end at the same moment.
+/// A session's token lives exactly as long as the session, and both end at the same moment. Only a restore can end the
+/// token alone, and its holder then claims a new one.
 fn tokens(state: &State) {
-    let of_seats = state.accounts.tokens.by_id().values().filter(|token| token.kind == TokenKind::Seat).count();
-    let with_token = state.seats.sessions.values().filter(|session| session.token.is_some()).count();
-    assert_eq!((of_seats, state.seats.tokens.len()), (with_token, with_token));
+    let sessions = &state.seats.sessions;
+    let expected = sessions.values().filter_map(|session| Some((session.token?, session.id)));
+    let indexed = state.seats.tokens.iter().map(|(token, id)| (*token, *id));
+    assert_eq!(BTreeMap::from_iter(indexed), BTreeMap::from_iter(expected), "sessions are found by their tokens");
+
+    for token in state.accounts.tokens.by_id().values().filter(|token| token.kind == TokenKind::Seat) {
+        assert!(state.seats.tokens.contains_key(&token.id), "token {} has a session", token.id);
+    }
     for (token, id) in &state.seats.tokens {
-        let session = &state.seats.sessions[id];
-        let token = &state.accounts.tokens.by_id()[token];
-        assert_eq!((token.expires, &token.user, session.token), (session.ends, &session.user, Some(token.id)));
+        let session = &sessions[id];
+        match state.accounts.tokens.get(*token) {
+            Some(token) => {
+                assert_eq!((token.kind, token.expires, &token.user), (TokenKind::Seat, session.ends, &session.user))
+            }
+            None => assert!(!state.ancestors.is_empty(), "session {id} has lost its token"),
+        }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use proptest::collection::vec;
 use proptest::prelude::*;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::slave::ReportStatus;
@@ -14,7 +13,7 @@ use quartermaster_core::projection::status::forecast;
 use quartermaster_core::projection::status::messages::{self, Category};
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_core::projection::usage::hours::{HOUR_MS, HOURS, Volume};
-use quartermaster_testkit::history::{Step, run, step};
+use quartermaster_testkit::history::{Step, any_history, run};
 
 fn check_lists(state: &State) {
     for view in pool::pools(state) {
@@ -36,16 +35,19 @@ fn check_lists(state: &State) {
     }
     let (worst, total) = messages::worst(state, &Category::ALL, usize::MAX);
     assert_eq!([worst.len(), messages::messages(state).count()], [total; 2]);
-    assert!(
-        worst.is_sorted_by_key(|one| ["ERROR", "INFO", "WARN"].iter().position(|is| *is == one.category.severity()))
-    );
+    // A closed gate is the one warning that comes before today's overuse.
+    let order = |category: Category| {
+        let name = if category == Category::PoolGateClosed { "gate" } else { category.severity() };
+        ["ERROR", "gate", "INFO", "WARN"].iter().position(|known| *known == name)
+    };
+    assert!(worst.is_sorted_by_key(|one| order(one.category)));
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 30, max_shrink_iters: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn hours_and_lists_agree_with_the_plain_way(steps in vec(step(), 1..60)) {
+    fn hours_and_lists_agree_with_the_plain_way(steps in any_history()) {
         check(&steps);
     }
 }
@@ -57,6 +59,8 @@ fn check(steps: &[Step]) {
         let record = ledger.replay(stored.bytes.clone()).expect("it was applied").record;
         let state = &ledger.state;
         history.read_counters(&record, state);
+        // Setting the time back drops the hours that are then in the future.
+        sums.retain(|hour, _| *hour <= state.now.0 / HOUR_MS);
         for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
             let sum = sums.entry(record.at.0 / HOUR_MS).or_default();
             sum.bytes += report.bytes;

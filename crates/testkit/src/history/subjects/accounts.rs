@@ -123,6 +123,7 @@ fn install_license(a: &mut Author) {
 
 /// Repeats a refused request until its records are only counted.
 fn be_refused_all_day(a: &mut Author) {
+    // This scene is long, so a history has it at most once.
     if a.intent_count() > MAX_REPEATS as usize {
         return;
     }

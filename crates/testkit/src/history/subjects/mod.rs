@@ -60,11 +60,9 @@ pub(super) struct Focus {
     pause_ms: u64,
 }
 
-pub(super) const SEAT_FOCUS: Focus = Focus { subjects: &[SEATS], pause_ms: 20_000 };
-
 pub(super) const FOCUSES: &[Focus] = &[
     Focus { subjects: &[POOLS, USAGE, LICENSES], pause_ms: 8 * HOUR_MS },
-    SEAT_FOCUS,
+    Focus { subjects: &[SEATS], pause_ms: 20_000 },
     Focus { subjects: &[POOLS, USAGE, ACCOUNTING], pause_ms: 8 * HOUR_MS },
     Focus { subjects: &[SEATS, SOURCES], pause_ms: 10_000 },
     Focus { subjects: &[POOLS, AGENTS, ACCOUNTING], pause_ms: 4 * HOUR_MS },

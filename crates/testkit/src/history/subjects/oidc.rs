@@ -127,6 +127,7 @@ fn ban(a: &mut Author) {
 
 /// Repeats two refused requests until their records are only counted.
 fn be_refused_all_day(a: &mut Author) {
+    // This scene is long, so a history has it at most once.
     if a.intent_count() > MAX_REPEATS as usize {
         return;
     }
