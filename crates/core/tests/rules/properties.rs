@@ -6,22 +6,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
+use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Class, Command};
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::gate::GateEvent;
+use quartermaster_core::domain::license::{Format, License, LicenseStatus};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::ReportStatus;
-use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES};
+use quartermaster_core::domain::state::{FIRST_RULES, Heads, NEWEST_RULES, RULES_17};
 use quartermaster_core::domain::stored::checkpoint::Loader;
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::history::{Step, Who, any_history, run};
-use quartermaster_testkit::world::{World, decode_batch};
+use quartermaster_testkit::invariants;
+use quartermaster_testkit::world::{DAY_MS, START, World, decode_batch, rules_since, seats, signed, stamp};
 
 fn load(mut bytes: &[u8]) -> Ledger {
     let mut loader = Loader::default();
@@ -217,4 +220,49 @@ proptest! {
         drop(decode_batch(&batch[..cut]));
         prop_assert!(Ledger::new().replay(bytes::Bytes::from(bytes)).is_err());
     }
+}
+
+#[test]
+fn a_renewal_still_takes_over_after_time_is_set_back_before_the_license_in_force() {
+    let first = signed(Format::Elastic, "first", "gold", START);
+    let renewal = signed(Format::Elastic, "renewal", "gold", START + 5 * DAY_MS);
+
+    for rules in rules_since(RULES_17) {
+        let mut world = World::under(rules);
+        for license in [&first, &renewal] {
+            world.run(world.admin(), Command::InstallLicense { license: Box::new(license.clone()), replaced: None });
+        }
+
+        world.now = START - 1_000;
+        let set = SetTime { to: Moment(world.now), calendar: stamp(world.now).calendar };
+        world.run(world.admin(), Command::SetTime(set));
+        invariants::check(&world.ledger.state);
+
+        // Under rules 17, the first license removes its renewal when it starts again.
+        let later = if rules == RULES_17 { first.id } else { renewal.id };
+        for (days, expected) in [(1, first.id), (6, later)] {
+            world.now = START + days * DAY_MS;
+            world.pass();
+            let state = &world.ledger.state;
+            let licenses = state.licensing.licenses.values();
+            let valid = licenses.filter(|license| license.status(state, state.now) == LicenseStatus::Valid);
+            assert_eq!(Vec::from_iter(valid.map(|license| license.id)), [expected], "day {days} under rules {rules}");
+        }
+    }
+}
+
+#[test]
+fn a_license_starts_in_the_batch_after_time_is_set_beyond_its_start() {
+    let license = License { starts: Moment(START + DAY_MS), ..seats("later", "review", 2, 0) };
+    let to = stamp(START + 2 * DAY_MS);
+    let commands = [
+        Command::InstallLicense { license: Box::new(license), replaced: None },
+        Command::SetTime(SetTime { to: to.at, calendar: to.calendar }),
+    ];
+    let intents = commands.map(|command| (Who::Admin, None, command)).into();
+    let (mut world, _) = run(NEWEST_RULES, &[Step { intents, ..Step::default() }]);
+
+    world.now = to.at.0;
+    world.batch(&[]);
+    assert_eq!(world.ledger.state.seats.types["review"].count, 2);
 }

@@ -20,8 +20,9 @@ use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
+use quartermaster_core::domain::time::Stamp;
 
 use self::author::Author;
 use self::subjects::FOCUSES;
@@ -111,8 +112,9 @@ pub fn run(rules: Rules, steps: &[Step]) -> (World, Vec<u8>) {
     let mut world = World::under(rules);
     let mut halfway = Vec::new();
     for (number, step) in steps.iter().enumerate() {
+        let before = world.ledger.state.clone();
         apply(&mut world, step);
-        invariants::check(&world.ledger.state);
+        check_invariants(&world, &before);
         if number == steps.len() / 2 {
             halfway = encode_chunks(&world.ledger.state)
                 .flat_map(|chunk| [u32::try_from(chunk.len()).expect("small").to_le_bytes().to_vec(), chunk].concat())
@@ -120,6 +122,17 @@ pub fn run(rules: Rules, steps: &[Step]) -> (World, Vec<u8>) {
         }
     }
     (world, halfway)
+}
+
+/// Checks the state after a step. If that has set the time forward, the deadlines that it has skipped are left to the
+/// next batch, which the leader sends at once. The invariants only hold after that.
+fn check_invariants(world: &World, before: &State) {
+    let mut ledger = world.ledger.clone();
+    let State { now, times_set, .. } = ledger.state;
+    if times_set > before.times_set && now > before.now {
+        ledger.apply(&Stamp { times_set, ..world.stamp_at(now.0) }, [], |_, _, _| {});
+    }
+    invariants::check(&ledger.state);
 }
 
 /// Applies one step, without the commands that the active rules lack.
