@@ -8,6 +8,8 @@ use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_replica::Page;
+use quartermaster_testkit::assert_durable;
 use quartermaster_testkit::world::{issuer, license, system};
 use serde_json::{Value, json};
 
@@ -107,6 +109,15 @@ impl Estate {
     pub(super) async fn report_rows(&self, slave: &str, rows: Value) {
         self.sequence.set(self.sequence.get() + 1);
         self.ask(200, "POST usage", json!({"slave": slave, "sequence": self.sequence.get(), "rows": rows})).await;
+    }
+}
+
+// A fuzz target shares the fixture's file, and does not have the test kit.
+impl Cluster {
+    /// Checks that the whole state survives a checkpoint and a replay.
+    #[track_caller]
+    pub(crate) fn assert_durable(&self) {
+        assert_durable(&self.in_memory.view().state, &self.in_memory.journal(Page { after: 0, limit: usize::MAX }));
     }
 }
 

@@ -19,9 +19,8 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
+use quartermaster_replica::Replica;
 use quartermaster_replica::in_memory::InMemory;
-use quartermaster_replica::{Page, Replica};
-use quartermaster_testkit::assert_durable;
 use tokio::time::Instant;
 
 /// The administrator's password.
@@ -102,12 +101,6 @@ impl Cluster {
         let context =
             Context::new(Replica::InMemory(in_memory.clone()), Limits::default()).with_license_folder(Some(folder));
         Cluster { in_memory, context: Arc::new(context) }
-    }
-
-    /// Checks that the whole state survives a checkpoint and a replay.
-    #[track_caller]
-    pub(crate) fn assert_durable(&self) {
-        assert_durable(&self.in_memory.view().state, &self.in_memory.journal(Page { after: 0, limit: usize::MAX }));
     }
 
     /// Grants what a new cluster grants itself.

@@ -55,12 +55,12 @@ fn goals() -> BTreeSet<String> {
 
 /// Returns the commands and kinds that have succeeded in a world, and the events and refusals that have occurred.
 fn reached(world: &World) -> Vec<String> {
-    let intents = world.batches.iter().flat_map(|batch| decode_batch(batch).unwrap().1);
+    let intents = world.batches.iter().flat_map(|batch| decode_batch(batch).expect("the entry is valid").1);
     let commands: BTreeMap<_, _> = intents.map(|intent| (intent.id, intent.command)).collect();
 
     let mut reached = Vec::new();
     for stored in &world.journal {
-        let record = Record::decode(&stored.bytes).unwrap();
+        let record = Record::decode(&stored.bytes).expect("the record is valid");
         match &record.outcome {
             Outcome::Refused(refusal) => reached.push(format!("refusal {}", variant_name(refusal))),
             Outcome::Repeated { .. } => reached.push("repetition".into()),

@@ -9,8 +9,9 @@ use quartermaster_core::domain::command::{Command, CommandKind};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::Session;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection;
 use quartermaster_testkit::history::run;
@@ -191,33 +192,36 @@ impl Holdings {
         }
     }
 
-    fn apply(&mut self, event: &SeatEvent, after: &quartermaster_core::domain::state::State) {
+    fn taken(&mut self, session: &Session, hash: Option<&[u8; 32]>, after: &State) {
+        let queued = self.waiting.remove(&session.id);
+        let has_waited = queued.is_some();
+        assert_eq!(has_waited, !self.seen.insert(session.id), "an id is given once");
+        // `queue_model.rs` checks the order under the newer rules.
+        if let Some((seat_type, rank)) = queued
+            && session.reservation.is_none()
+            && !after.rules.has_shared_queues()
+        {
+            let passed = self
+                .waiting
+                .iter()
+                .any(|(id, (queued_for, other))| *queued_for == seat_type && (*other, *id) < (rank, session.id));
+            assert!(!passed, "somebody in the queue was passed over for {}", session.id);
+        }
+        // Older rules give no workers to a client that began to wait while its type had none.
+        if let Some(kind) = after.seats.types.get(&session.seat_type)
+            && (!has_waited || after.rules.gives_workers_to_waiting_clients())
+        {
+            assert!(session.workers > 0 || kind.workers == 0, "a seat with workers has at least one");
+        }
+        if let Some(hash) = hash {
+            assert!(self.hashes.insert(*hash, session.id).is_none(), "a token is issued once");
+        }
+        self.held.insert(session.id, (session.seat_type.clone(), session.workers));
+    }
+
+    fn apply(&mut self, event: &SeatEvent, after: &State) {
         match event {
-            SeatEvent::Taken { session, hash } => {
-                let queued = self.waiting.remove(&session.id);
-                let has_waited = queued.is_some();
-                assert_eq!(has_waited, !self.seen.insert(session.id), "an id is given once");
-                // `queue_model.rs` checks the order under the newer rules.
-                if let Some((seat_type, rank)) = queued
-                    && session.reservation.is_none()
-                    && !after.rules.has_shared_queues()
-                {
-                    let passed = self.waiting.iter().any(|(id, (queued_for, other))| {
-                        *queued_for == seat_type && (*other, *id) < (rank, session.id)
-                    });
-                    assert!(!passed, "somebody in the queue was passed over for {}", session.id);
-                }
-                // Older rules give no workers to a client that began to wait while its type had none.
-                if let Some(kind) = after.seats.types.get(&session.seat_type)
-                    && (!has_waited || after.rules.gives_workers_to_waiting_clients())
-                {
-                    assert!(session.workers > 0 || kind.workers == 0, "a seat with workers has at least one");
-                }
-                if let Some(hash) = hash {
-                    assert!(self.hashes.insert(*hash, session.id).is_none(), "a token is issued once");
-                }
-                self.held.insert(session.id, (session.seat_type.clone(), session.workers));
-            }
+            SeatEvent::Taken { session, hash } => self.taken(session, hash.as_ref(), after),
             SeatEvent::Queued { entry } => {
                 // A job of a bound type gets its id back if it asks again, and keeps its place that way.
                 let may_return = after.seats.bindings.is_external(&entry.seat_type)
