@@ -86,6 +86,8 @@ fn every_response_of_the_releases_is_read() {
     let document = document();
     for release in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")).expect("a folder") {
         let text = fs::read_to_string(release.expect("a release").path().join("answers.json")).expect("its responses");
+        // The changelog announces the removal of this field.
+        let text = text.replace(r#""keeps_places":true,"#, "");
         let recorded: Vec<Value> = serde_json::from_str(&text).expect("a list");
         let is_exact = |one: &&Value| one["answer"].is_object() && !one.to_string().contains("<varies>");
         let read = recorded.iter().filter(is_exact).filter(|one| {
