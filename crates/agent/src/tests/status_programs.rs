@@ -104,12 +104,38 @@ fn expiry_dates_are_found_by_their_heading() {
 #[test]
 fn rlmstat_pools_add_up_and_reservations_count_as_used() {
     let expected =
-        [r#"preview Some(1) of None {"ci-2": 1}"#, r#"render Some(7) of Some(16) {"ci-1.example.com": 4, "desk7": 1}"#];
+        [r#"preview Some(1) of None {"ci-2": 1}"#, r#"render Some(7) of Some(18) {"ci-1.example.com": 6, "desk7": 1}"#];
     for text in [RLMSTAT.to_owned(), RLMSTAT.repeat(2)] {
         let status = rlm::parse(&text).unwrap();
         assert_eq!((summary(&status), &status.outage), (expected.map(str::to_owned).to_vec(), &None));
-        assert_eq!(format!("{:?}", status.features["render"].expiries), "{None: Some(6), Some(2099-06-30): Some(10)}");
+        assert_eq!(format!("{:?}", status.features["render"].expiries), "{None: Some(8), Some(2099-06-30): Some(10)}");
     }
+}
+
+#[test]
+fn rlm_reservations_are_part_of_the_seats_and_idle_only_until_they_are_checked_out() {
+    let pool = "render v1.0\n count: 6, # reservations: 4, inuse: 1, exp: permanent\n";
+    let line = |user: &str, seats: &str| format!("render v1.0: {user}@desk {seats} at 03/01 08:05  (handle: 41)\n");
+    for (checkouts, checked_out) in [(line("ann", "1/0"), 1), (line("ann", "1/0") + &line("bob", "0/3"), 4)] {
+        let render = &rlm::parse(&format!("{pool}{checkouts}")).unwrap().features["render"];
+        assert_eq!((render.issued, render.used, render.checked_out()), (Some(10), Some(5), Some(checked_out)));
+        assert_eq!(hosts(render)["desk"], checked_out);
+    }
+}
+
+#[test]
+fn any_vendor_daemon_that_is_not_up_is_an_outage() {
+    let outage = |text: String| flexnet::parse(&text).unwrap().outage;
+    let failed = "zenith: Network connect to THIS_HOST failed. (-95,378)";
+    let beside = |line: &str| LMSTAT.replace("acme: UP v11.19.6", &format!("acme: UP v11.19.6\n {line}"));
+    assert_eq!(outage(beside(failed)).as_deref(), Some(failed));
+    assert_eq!(outage(beside("zenith: not responding")).as_deref(), Some("zenith: not responding"));
+    assert_eq!(outage(format!("{LMSTAT}\n {failed}")).as_deref(), Some(failed));
+
+    // The sample's third server is down, which only costs the triad its redundancy.
+    assert_eq!(outage(LMSTAT.repeat(2)), None);
+    assert_eq!(outage(beside("zenith: UP")), None);
+    assert_eq!(outage(format!("{LMSTAT}\n vendor_string: site (-north-)")), None);
 }
 
 #[tokio::test]
@@ -150,7 +176,7 @@ fn an_unclear_item_affects_only_itself() {
     }
 
     let status = rlm::parse(&RLMSTAT.replace("UNCOUNTED, inuse: 1", "Token-based license")).unwrap();
-    assert_eq!([status.features["preview"].used, status.features["render"].issued], [None, Some(16)]);
+    assert_eq!([status.features["preview"].used, status.features["render"].issued], [None, Some(18)]);
     let dates = flexnet::parse_expiries(&LMSTAT_I.replace("31-dec", "31-feb")).unwrap();
     assert_eq!(dates["waves"], [(None, Some(1))].into());
 }
@@ -158,7 +184,7 @@ fn an_unclear_item_affects_only_itself() {
 #[test]
 fn an_uncounted_pool_adds_no_seats_to_a_counted_one() {
     let status = rlm::parse(&RLMSTAT.replace("preview", "render")).unwrap();
-    assert_eq!((status.features["render"].used, status.features["render"].issued), (Some(7), Some(16)));
+    assert_eq!((status.features["render"].used, status.features["render"].issued), (Some(7), Some(18)));
 }
 
 #[test]
@@ -184,7 +210,7 @@ fn truncated_output_never_shows_more_free_seats() {
         assert!(flexnet::parse(&LMSTAT[..end]).ok().and_then(|status| free(status, "simulator")) <= Some(13), "{end}");
     }
     for end in 0..RLMSTAT.len() {
-        assert!(rlm::parse(&RLMSTAT[..end]).ok().and_then(|status| free(status, "render")) <= Some(9), "{end}");
+        assert!(rlm::parse(&RLMSTAT[..end]).ok().and_then(|status| free(status, "render")) <= Some(11), "{end}");
     }
 }
 
@@ -269,7 +295,7 @@ async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
 
     let rlm =
         read("rlmutil", r#"[ "$*" = 'rlmstat -a -c 5053@a' ] && cat rlm"#, "kind = 'rlm'\nserver = '5053@a'").await;
-    assert_eq!(rlm.report.meters.unwrap()[1].limit, Some(16));
+    assert_eq!(rlm.report.meters.unwrap()[1].limit, Some(18));
 
     let print = r#"echo "{\"features\": [{\"name\": \"$1\", \"issued\": 5, \"used\": 2, \"expires\": \"never\"}]}""#;
     let command = read("status", print, "kind = 'command'\nargs = ['cad']\ninterval_ms = 5000").await.report;

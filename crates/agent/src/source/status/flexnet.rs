@@ -23,6 +23,43 @@ use super::output::{Expiries, Feature, Status, StatusError, add_expiry, expiry, 
 const OUTAGES: [&str; 4] =
     ["Error getting status", "vendor daemon is down", "No socket connection to license server", "lmgrd is not running"];
 
+/// The parts of a server's section, in their order.
+#[derive(Clone, Copy)]
+enum Part {
+    Servers,
+    Daemons,
+    /// The features of the first daemons, and then any further daemons with their features.
+    Features,
+}
+
+impl Part {
+    /// Returns the part to which the next line belongs.
+    fn next(self, line: &str) -> Part {
+        match self {
+            _ if line.starts_with("License server status:") => Part::Servers,
+            _ if line.starts_with("Vendor daemon status") => Part::Daemons,
+            Part::Daemons if line.starts_with("Feature usage info") || line.starts_with("Users of ") => Part::Features,
+            _ => self,
+        }
+    }
+
+    /// Returns true for a line `DAEMON: STATUS` whose status is not `UP`.
+    fn has_failed_daemon(self, line: &str) -> bool {
+        let Some((name, status)) = line.split_once(": ") else { return false };
+        if name.contains(' ') || status.starts_with("UP") {
+            return false;
+        }
+
+        // Among the features, other lines have this form too, but none has an error code such as `(-95,378)`.
+        let is_code = |rest: &str| rest.split_once(',').is_some_and(|(code, _)| code.parse::<u16>().is_ok());
+        match self {
+            Part::Servers => false,
+            Part::Daemons => true,
+            Part::Features => status.split("(-").skip(1).any(is_code),
+        }
+    }
+}
+
 /// The counts in a feature's heading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Heading {
@@ -69,8 +106,10 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut repeats = RepeatFilter::default();
     let mut daemons = Daemons::default();
     let mut current_feature = None;
+    let mut part = Part::Servers;
 
     for line in text.lines().map(str::trim) {
+        part = part.next(line);
         if let Some(holder) = request(line).or_else(|| reservation(line)) {
             let Some(feature) = current_feature.and_then(|name| status.features.get_mut(name)) else { continue };
             if holder.name.is_empty() {
@@ -96,7 +135,7 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
         } else if let Some((daemon, _version)) = line.split_once(": UP v") {
             daemons.add_daemon(daemon);
             repeats.daemons += 1;
-        } else if OUTAGES.iter().any(|phrase| line.contains(phrase)) {
+        } else if OUTAGES.iter().any(|phrase| line.contains(phrase)) || part.has_failed_daemon(line) {
             status.outage = Some(line.to_owned());
         } else if let Some(feature) = current_feature.and_then(|name| status.features.get_mut(name)) {
             if let (Some(pool), Some((_, rest))) = (daemons.current(), line.split_once(", vendor: ")) {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::{FeatureHolder, Holding};
 
-use super::output::{Status, StatusError, add_expiry, expiry, holder};
+use super::output::{Feature, Status, StatusError, add_expiry, expiry, holder};
 
 /// Parses the output of `rlmstat -a`. The pools of a product are added up, whatever their versions.
 ///
@@ -25,6 +25,7 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
     // A server that is named twice is printed twice, and must be counted once.
     let mut sections = BTreeSet::new();
     let mut is_repeat = false;
+    let mut reserved_in_use: BTreeMap<&str, u64> = BTreeMap::new();
 
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
     while let Some(line) = lines.next() {
@@ -48,7 +49,11 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
             }
             [name, version, ..] if is_version(version) && version.ends_with(':') => {
                 match (status.features.get_mut(name), checkout(line)) {
-                    (Some(feature), Some(holder)) => feature.holders.push(holder),
+                    (Some(feature), Some((holder, reserved))) => {
+                        feature.holders.push(holder);
+                        let sum = reserved_in_use.entry(name).or_default();
+                        *sum = sum.saturating_add(reserved);
+                    }
                     _ => status.unclear.push(line.to_owned()),
                 }
             }
@@ -57,7 +62,24 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
             _ => {}
         }
     }
+
+    for (name, feature) in &mut status.features {
+        remove_reservations(feature, reserved_in_use.get(name.as_str()).copied().unwrap_or(0));
+    }
     status.finish()
+}
+
+/// Removes this many seats from a feature's reservations, because they are checked out and so not idle.
+fn remove_reservations(feature: &mut Feature, mut seats: u64) {
+    feature.holders.retain_mut(|holder| {
+        if holder.state != Holding::Reserved {
+            return true;
+        }
+        let removed = seats.min(holder.seats);
+        seats -= removed;
+        holder.seats -= removed;
+        holder.seats > 0
+    });
 }
 
 fn is_version(word: &str) -> bool {
@@ -72,7 +94,7 @@ fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
     let number = |key: &str| fields.get(key).map(|value| value.trim().parse::<u64>().ok());
 
     let is_uncounted = line.starts_with("UNCOUNTED");
-    let issued = if is_uncounted { None } else { Some(number("count")??) };
+    let unreserved = if is_uncounted { None } else { Some(number("count")??) };
     let in_use = number("inuse")??;
     let reserved = number("# reservations").or_else(|| number("# res")).unwrap_or(Some(0))?;
     // An uncounted pool may have no date, but a counted one without a date was cut off.
@@ -81,12 +103,13 @@ fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
         date => Some(expiry(date?.trim())?),
     };
 
-    // Reservations count as used, as far as there are seats for them.
-    let used = in_use.saturating_add(reserved).min(issued.unwrap_or(u64::MAX)).max(in_use);
+    // Both `count` and `inuse` leave out the reserved seats.
+    let issued = unreserved.map(|seats| seats.saturating_add(reserved));
+    let used = in_use.saturating_add(reserved);
     let Some(feature) = status.add(name, issued, Some(used)) else { return Some(()) };
     // The output does not say whom the reservations are for.
-    if used > in_use {
-        feature.holders.push(holder(Holding::Reserved, "RLM", used - in_use));
+    if reserved > 0 {
+        feature.holders.push(holder(Holding::Reserved, "RLM", reserved));
     }
     if let Some(last_day) = last_day {
         add_expiry(&mut feature.expiries, last_day, issued);
@@ -94,16 +117,18 @@ fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
     Some(())
 }
 
-/// Parses `NAME v1.0: USER@HOST 2/0 at 03/01 09:00  (handle: 4a)`. Only its unreserved seats are counted.
-fn checkout(line: &str) -> Option<FeatureHolder> {
+/// Parses `NAME v1.0: USER@HOST 2/0 at 03/01 09:00  (handle: 4a)`. The numbers are its unreserved and its reserved
+/// seats. Returns a holder of both, and the second number.
+fn checkout(line: &str) -> Option<(FeatureHolder, u64)> {
     let (_product, rest) = line.split_once(": ")?;
     let (front, start) = rest.rsplit_once(" at ")?;
     let (names, counts) = front.trim_end().rsplit_once(' ')?;
     let (user, host) = names.rsplit_once('@')?;
-    let (unreserved, _reserved) = counts.split_once('/')?;
+    let (unreserved, reserved) = counts.split_once('/')?;
+    let reserved: u64 = reserved.parse().ok()?;
 
     let host = host.split([' ', '(']).next()?;
     let since = start.split('(').next()?.trim();
-    let holder = holder(Holding::CheckedOut, host, unreserved.parse().ok()?);
-    Some(FeatureHolder { user: user.to_owned(), since: since.to_owned(), ..holder })
+    let holder = holder(Holding::CheckedOut, host, reserved.saturating_add(unreserved.parse().ok()?));
+    Some((FeatureHolder { user: user.to_owned(), since: since.to_owned(), ..holder }, reserved))
 }

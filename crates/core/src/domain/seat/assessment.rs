@@ -3,9 +3,6 @@
 //!
 //! This module runs for each reading of a bound type's source. The reading's `Survey` has a *line* for each checkout,
 //! reservation and queued request.
-//!
-//! RLM does not print whom its reservations are for. A job that runs only on its reserved seats is counted once, but is
-//! reported as unmatched.
 
 use std::collections::BTreeMap;
 
