@@ -221,8 +221,10 @@ kinds! {
         SOURCE_COUNTER_FELL = source("source_counter_fell", NOTE,
             "A source's daily counter fell before the end of its day, so its time zone may be wrong");
         SOURCE_FAILING = source("source_failing", WARNING, "The agent cannot read a source")
+            .impact(Blocking(6))
             .alerts(&["SourceNotRead"]);
         SOURCE_SILENT = source("source_silent", WARNING, "No agent has sent a reading of a source")
+            .impact(Blocking(6))
             .alerts(&["SourceNotRead"]);
     }
 

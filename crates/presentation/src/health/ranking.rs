@@ -8,7 +8,7 @@ use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
 use quartermaster_types::duration::DAY_MS;
 
-use super::{Impact, Kind};
+use super::{Impact, Kind, kinds};
 
 /// Maximum number of items of each kind that a client can request.
 pub const MAX_PER_KIND: usize = 1_000;
@@ -104,7 +104,7 @@ impl<'a> Digest<'a> {
             is_full |= exceeds_max_rows && can_wait;
             match row {
                 _ if is_full => digest.omitted += count,
-                Some(row) => digest.rows[row].others.push(item),
+                Some(row) => digest.rows[row].push(item),
                 None => digest.rows.push(Row::from(item)),
             }
         }
@@ -116,6 +116,17 @@ impl<'a> Row<'a> {
     /// Returns the row's items, most urgent first.
     pub fn items(&self) -> impl Iterator<Item = &'a AttentionItem> {
         std::iter::once(self.worst).chain(self.others.iter().copied())
+    }
+
+    /// Adds a less urgent item. An outage of a source still precedes its expiry, because the server cannot be renewed
+    /// while it is down, and the expiry is only what it reported last.
+    fn push(&mut self, item: &'a AttentionItem) {
+        let is_outage = kinds::SOURCE_FAILING.includes(item) || kinds::SOURCE_SILENT.includes(item);
+        if is_outage && kinds::SOURCE_LICENSE_EXPIRING.includes(self.worst) {
+            self.others.insert(0, std::mem::replace(&mut self.worst, item));
+        } else {
+            self.others.push(item);
+        }
     }
 
     fn is_about_same_object(&self, item: &AttentionItem) -> bool {
