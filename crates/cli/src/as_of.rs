@@ -59,7 +59,14 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
         | Command::Group(Group::List)
         | Command::Pool(Pool::List { .. } | Pool::Show { .. })
         | Command::Slave(Slave::List { .. } | Slave::Show { .. })
-        | Command::Source(Source::List { .. } | Source::Licenses | Source::Show { .. } | Source::History { .. })
+        | Command::Source(
+            Source::List { .. }
+            | Source::Licenses
+            | Source::Show { .. }
+            | Source::History { .. }
+            | Source::Features(_)
+            | Source::Holders(_),
+        )
         | Command::Seat(
             Seat::List | Seat::Show { .. } | Seat::Sessions { .. } | Seat::Queue { .. } | Seat::History { .. },
         )
