@@ -8,13 +8,14 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use quartermaster_core::domain::accounting::settlement::Days;
+use quartermaster_core::domain::accounting::shares::split;
 use quartermaster_core::domain::event::{DayClosed, DayTotals, DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
 use quartermaster_core::projection::accounting::demand;
-use quartermaster_core::projection::accounting::statement::{self, split};
+use quartermaster_core::projection::accounting::statement;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_testkit::world::{DAY_MS, START, World, stamp};
 

@@ -109,6 +109,11 @@ pub fn compare(saved: &Statement, today: &Statement) -> Result<Changes, Mismatch
         ));
     }
 
+    if saved.seat_types.iter().chain(&today.seat_types).any(|seats| seats.lacks_names) {
+        pairs.retain(|subject, _| subject.kind != "user");
+        notes.push("The users are left out, because their names are no longer kept.".to_owned());
+    }
+
     if saved.cluster_id.is_none() {
         check_reported(saved, today, &pairs)?;
         notes.push("This file does not name its cluster, nor a --stack or --type with which it was made.".to_owned());

@@ -138,6 +138,7 @@ names! {
     SOURCE_READ = "quartermaster_source_last_read_timestamp_seconds";
     SOURCE_USED = "quartermaster_source_used";
     SOURCE_LIMIT = "quartermaster_source_limit";
+    SOURCE_QUEUED = "quartermaster_source_queued";
     SOURCE_EXPIRY = "quartermaster_source_license_expiry_timestamp_seconds";
     SOURCE_METER_COVERED = "quartermaster_source_meter_covered";
     SOURCE_METER_ESTIMATED = "quartermaster_source_meter_estimated";
@@ -284,6 +285,11 @@ pub const ALL: &[Metric] = &[
         &["source", "meter", "unit"],
     ),
     scraped(SOURCE_LIMIT, "Limit of a source's meter.", &["source", "meter", "unit"]),
+    scraped(
+        SOURCE_QUEUED,
+        "Number of a feature's seats that are requested in its server's own queue; absent without a recent reading.",
+        &["source", "meter"],
+    ),
     scraped(
         SOURCE_EXPIRY,
         "Expiry time of a source's license; present only if a limit drops when the license expires.",

@@ -50,7 +50,7 @@ async fn an_adjustment_corrects_gates_and_bills_but_no_warning() {
 
     let rows = csv(&estate, &format!("statement?{FIRST_DAY}&cost=100")).await;
     assert!(
-        rows[2].ends_with(r#""web",8,,25.0000,25.00,2026-11-22,8,1,false,"2026-11-22",,"team",8000,,,,,,,,,,false"#),
+        rows[2].ends_with(r#""web",8,,25.0000,25.00,2026-11-22,8,1,false,"2026-11-22",,"team",8000,,,,,,,,,,false,"#),
         "{rows:?}"
     );
     assert!(rows[3].trim_end_matches(',').ends_with(r#"2026-11-22,"shop",-7992,"'=typo""#), "{rows:?}");

@@ -335,7 +335,7 @@ async fn statements_name_the_slave_and_those_by_index_ignore_moves() {
     assert_eq!(by_index().await, "68 true");
 
     let rows = csv(&estate, &format!("statement?{FIRST_DAY}")).await;
-    assert!(rows.iter().any(|row| row.ends_with(r#""main",-7992,"<b>typo",,,,"s1","#)), "{rows:?}");
+    assert!(rows.iter().any(|row| row.ends_with(r#""main",-7992,"<b>typo",,,,"s1",,"#)), "{rows:?}");
     let own = estate.ask_as("ann", 200, &format!("GET statement?{FIRST_DAY}"), json!({})).await;
     assert_eq!(lines(&own["adjustments"], &["pool", "slave", "bytes", "moved"]), ["shop s2 60 true"]);
     for (slave, expected) in [("s1", Value::Null), ("s2", own["adjustments"].clone())] {

@@ -20,6 +20,7 @@ mod enum_parameters;
 mod estate;
 mod event_objects;
 mod fair_use;
+mod feature_time;
 pub(crate) mod fixture;
 mod gates;
 mod headroom;

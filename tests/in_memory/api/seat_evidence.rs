@@ -483,6 +483,6 @@ async fn a_job_of_n_tokens_counts_like_n_jobs_of_one() {
         assert_eq!(one_job, figures(&Vec::from_iter((0..tokens).map(|_| 1)), must_wait).await);
         assert_eq!(one_job["kept"], json!([17 - tokens.min(12), 17]));
         assert_eq!(one_job["peaks"], json!([tokens + 1, tokens + 1]));
-        assert_eq!(one_job["bill"], json!([format!("admin {tokens}00"), "lab 100"]));
+        assert_eq!(one_job["bill"], json!([format!("admin {tokens}00"), "lab 100", "(outside the queue) 0"]));
     }
 }

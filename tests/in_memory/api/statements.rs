@@ -101,11 +101,11 @@ async fn a_cost_is_split_to_the_cent_and_names_stay_text_in_csv() {
     let expected = [
         "from,to,complete,kind,stack,type,name,used_bytes,seat_hours,share_percent,cost,peak_day,peak_bytes,days_over,\
          final,provisional_days,unknown_days,owner,reported_bytes,worker_hours,day,index,adjustment_bytes,reason,sessions,\
-         missing_data,overlap_bytes,slave,deleted"
+         missing_data,overlap_bytes,slave,deleted,source"
             .into(),
-        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1,true,,,,200,,,,,,,,,,false"#.into(),
-        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0,true,,,,200,,,,,,,,,,false"#),
-        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0,true,,,,200,,,,,,,,,,false"#.into(),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1,true,,,,200,,,,,,,,,,false,"#.into(),
+        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0,true,,,,200,,,,,,,,,,false,"#),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0,true,,,,200,,,,,,,,,,false,"#.into(),
     ];
     assert_eq!(csv(&estate, "statement?from=2026-11-22&to=2026-11-24&cost=100").await, expected);
 

@@ -328,7 +328,9 @@ async fn a_failed_program_reports_no_counts() {
         assert_eq!((report.problem, report.meters, report.holders), (Some(problem), None, None), "{script}: {why}");
     }
     let unaffected = read("lmutil", down, &format!("{FLEXNET}features = ['simulator']")).await;
+    assert!(!unaffected.report.survey.as_ref().unwrap().complete, "no feature may lose its licenses during an outage");
     assert_eq!(unaffected.report.without_survey().problem, None);
+    assert!(read("lmutil", "cat a", FLEXNET).await.report.survey.unwrap().complete);
 
     let partial = read("lmutil", down, FLEXNET).await.report;
     assert_eq!((partial.problem, partial.without_survey().problem), (None, Some(SourceProblem::Error)));

@@ -56,7 +56,7 @@ pub(super) const CONSISTENCY: Parameter = parameter(
 pub(super) const COST: Parameter = parameter(
     "cost",
     Text,
-    "A total cost such as 1200.50, to split among the pools or, with `type`, among the users and groups.",
+    "A total cost such as 1200.50, to split among the pools or, with `type` or `feature`, among the users and groups.",
 );
 pub(super) const DAY_OR_TODAY: Parameter = parameter("day", Date, "The license day. Defaults to today.");
 pub(super) const DAY_OR_YESTERDAY: Parameter = parameter("day", Date, "The license day. Defaults to yesterday.");

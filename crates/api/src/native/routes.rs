@@ -363,7 +363,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/source-features", VIEW, source::feature::features)
         .operation("listSourceFeatures", "List the features of FlexNet, RLM and similar sources, the fullest first")
         .response(page::<schema::SourceFeature>())
-        .query(&[LIMIT, AFTER, ALL, filter("source"), filter("feature"), SEARCH]),
+        .query(&[LIMIT, AFTER, ALL, filter("source"), filter("feature"), SEARCH, PERIOD, FROM, TO]),
     sync_route("GET", "/api/v1/source-holders", VIEW, source::feature::holders)
         .operation("listSourceHolders", "List the checkouts, reservations and queued requests of those features")
         .response(page::<schema::SourceHolder>())
@@ -444,11 +444,11 @@ pub static ROUTES: &[Route] = &[
         .operation("getStatement", "Show a period's volume by pool and seat time by user and group, and split a cost")
         .for_owners()
         .response(one::<schema::Statement>())
-        .query(&[PERIOD, FROM, TO, COST, filter("stack"), filter("type"), SPLIT_BY, PAYING_GROUP, SHARED_POOL, FORMAT]),
+        .query(&[PERIOD, FROM, TO, COST, filter("stack"), filter("type"), SPLIT_BY, PAYING_GROUP, SHARED_POOL, FORMAT, filter("source"), filter("feature")]),
     sync_route("GET", "/api/v1/renewals", VIEW, renewal::get)
         .operation("getRenewals", "Show the licenses that expire soon, and the demand for seats and volume")
         .response(one::<schema::Renewals>())
-        .query(&[WITHIN, PERIOD, FROM, TO, FORMAT]),
+        .query(&[WITHIN, PERIOD, FROM, TO, FORMAT, filter("source"), filter("feature")]),
     sync_route("GET", "/api/v1/seats", AUTHENTICATED, seat::list_types)
         .operation("listSeatTypes", "List seat types with their licensed, held, reserved, borrowed and queued counts")
         .response(page::<schema::SeatType>())

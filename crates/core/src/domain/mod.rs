@@ -256,6 +256,7 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     accounting::acceptance::forget_old(state);
     accounting::adjustment::forget_old(state);
     accounting::correction::forget_old(state);
+    accounting::features::forget_old(state);
     accounting::late_usage::forget_old(state);
     accounting::notice::forget_old(state);
     accounting::settlement::forget_old(state);

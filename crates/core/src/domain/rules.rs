@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{
     RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14, RULES_15, RULES_16, RULES_17,
-    RULES_18, RULES_19,
+    RULES_18, RULES_19, RULES_20,
 };
 
 /// A version of the rules, such as [`State::rules`](super::state::State::rules). It is stored and sent as its number.
@@ -341,4 +341,10 @@ predicates! {
         announces_rescues,
     }
     // The versions above have been released, so new predicates belong below, under `RULES_20`.
+    RULES_20 {
+        /// The seat time of each feature of a source is kept, and so is the use of a bound type outside the queue.
+        measures_features,
+        /// A source's gauge keeps its highest limit of each day instead of its last.
+        keeps_highest_limits,
+    }
 }

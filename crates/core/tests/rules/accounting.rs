@@ -9,6 +9,7 @@ use quartermaster_core::domain::accounting::correction::{Author, CorrectUsage, S
 use quartermaster_core::domain::accounting::notice::NoticeKey;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::accounting::settlement::Days;
+use quartermaster_core::domain::accounting::shares::split;
 use quartermaster_core::domain::accounting::withdrawal::{Meter, Withdrawal};
 use quartermaster_core::domain::accounting::{MAX_DAYS, MAX_ROWS};
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
@@ -18,7 +19,7 @@ use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::time::{Day, Moment};
-use quartermaster_core::projection::accounting::statement::{SeatDays, split};
+use quartermaster_core::projection::accounting::statement::SeatDays;
 use quartermaster_testkit::world::{DAY_MS, World, seats};
 
 const ALWAYS: Days = Days { from: Day(0), to: Day(u32::MAX) };

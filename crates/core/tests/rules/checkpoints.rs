@@ -15,15 +15,22 @@ use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::{Name, Set};
+use quartermaster_core::domain::seat::binding::Binding;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Level, Report};
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19, State};
+use quartermaster_core::domain::source::SourceCommand;
+use quartermaster_core::domain::source::survey::{Holder, Survey};
+use quartermaster_core::domain::state::{
+    FIRST_RULES, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19, RULES_20, State,
+};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::backlog::BacklogReport;
 use quartermaster_testkit::assert_durable;
-use quartermaster_testkit::world::{DAY_MS, START, World, license, report, restore, system};
+use quartermaster_testkit::world::{
+    DAY_MS, START, World, license, report, restore, source_description, source_reading, system,
+};
 
 use crate::golden::{golden_lines, list};
 
@@ -212,6 +219,34 @@ fn state_under_rules_19() -> State {
     world.ledger.state
 }
 
+/// Returns a state with the seat time of a bound feature, on a closed day and on the current one.
+fn state_under_rules_20() -> State {
+    let mut world = World::under(RULES_20);
+    let binding = Binding { source: "lm".into(), feature: "nodes".into(), spare: 0 };
+    let holder = Holder { name: "desk".into(), user: "ann".into(), ..Holder::default() };
+    let issued = [("nodes".into(), 9)].into();
+    let survey =
+        Box::new(Survey { interval_ms: 30_000, age_ms: 0, issued, holders: [(("nodes".into(), holder), 2)].into() });
+    let survey = |used| SourceCommand::Survey {
+        source: "lm".into(),
+        reading: source_reading(used),
+        verdict: None,
+        survey: survey.clone(),
+    };
+
+    for command in [
+        Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding, reservations: None }),
+        Command::Source(SourceCommand::Amend { source: "lm".into(), description: source_description(9) }),
+        Command::Source(survey(3)),
+        Command::Source(survey(9)),
+    ] {
+        assert_matches!(world.run(world.admin(), command), Outcome::Done(_));
+        world.now += DAY_MS / 5;
+        world.pass();
+    }
+    world.ledger.state
+}
+
 /// The first release's checkpoint. Earlier numbers were of builds before it.
 const FIRST_CHECKPOINT: usize = 8;
 
@@ -254,6 +289,7 @@ fn the_checkpoints_of_later_rules_are_loaded_and_written_again_unchanged() {
         ("checkpoint-rules-17", state_under_rules_17()),
         ("checkpoint-rules-18", state_under_rules_18()),
         ("checkpoint-rules-19", state_under_rules_19()),
+        ("checkpoint-rules-20", state_under_rules_20()),
     ] {
         let today: Vec<_> = encode_chunks(&state).map(|chunk| ("Chunk", chunk)).collect();
         let golden: Vec<_> = golden_lines(name, &today).into_iter().map(|(_, chunk)| chunk).collect();

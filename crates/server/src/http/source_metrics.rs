@@ -2,9 +2,10 @@
 //!
 //! Each function collects the series of several gauges in one pass.
 
+use quartermaster_core::domain::source::survey::Holding;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::source::sharing::{Expiry, Sharing, all_expiries};
-use quartermaster_core::projection::source::{current, is_silent, is_unlicensed, one_line};
+use quartermaster_core::projection::source::{current, is_silent, is_unlicensed, listed_seats, one_line};
 use quartermaster_replica::metrics::{self, Exposition, value};
 
 use super::metrics_endpoint::flag;
@@ -24,6 +25,7 @@ fn meters<'a>(text: &mut Exposition, state: &'a State, sharing: &Sharing<'a>) {
     let mut read = Vec::new();
     let mut used = Vec::new();
     let mut limits = Vec::new();
+    let mut queued = Vec::new();
     let mut covered = Vec::new();
     let mut estimated = Vec::new();
     for (name, source) in &state.sources {
@@ -34,6 +36,8 @@ fn meters<'a>(text: &mut Exposition, state: &'a State, sharing: &Sharing<'a>) {
             let series = |number| (vec![name, &meter.name, &meter.unit], value(number));
             used.extend(current(source, meter, state.now).map(series));
             limits.extend(meter.limit.map(series));
+            let requested = listed_seats(source, meter, Holding::Queued, state.now);
+            queued.extend(requested.map(|seats| (vec![name, &meter.name], value(seats))));
             if is_covered {
                 covered.push((vec![name, &meter.name], 1.0));
             }
@@ -44,6 +48,7 @@ fn meters<'a>(text: &mut Exposition, state: &'a State, sharing: &Sharing<'a>) {
     text.gauge(metrics::SOURCE_READ, read);
     text.gauge(metrics::SOURCE_USED, used);
     text.gauge(metrics::SOURCE_LIMIT, limits);
+    text.gauge(metrics::SOURCE_QUEUED, queued);
     text.gauge(metrics::SOURCE_METER_COVERED, covered);
     text.gauge(metrics::SOURCE_METER_ESTIMATED, estimated);
 }

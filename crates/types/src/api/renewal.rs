@@ -69,7 +69,7 @@ pub struct Renewals {
     pub to: Date,
     /// The days that the volume of `stacks` covers; null if there are no stacks.
     pub volume_coverage: Option<PeriodCoverage>,
-    /// The days that the `levels` of `seat_types` cover; null if there are no seat types.
+    /// The days that the `levels` of `seat_types` or of `feature` cover; null if there are none.
     pub seat_coverage: Option<PeriodCoverage>,
     /// Sentences that explain what is missing.
     pub notes: Vec<String>,
@@ -85,6 +85,9 @@ pub struct Renewals {
     /// The slaves that lack data in the period.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_data: Vec<super::MissingData>,
+    /// The feature that the request chose, if any. The response is then only about that feature.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feature: Option<super::FeatureDemand>,
 }
 
 /// A license of the cluster or of a source that is due for renewal.

@@ -197,8 +197,11 @@ pub struct SourceDay {
     pub unit: String,
     /// The highest value that was read on that day. Actual usage may have been higher.
     pub used: u64,
-    /// The meter's limit on that day.
+    /// The meter's last limit on that day, or its highest if the meter is not daily.
     pub limit: Option<u64>,
+    /// For a feature, the most seats that were checked out, reserved or requested at once; absent if it is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub demand: Option<u64>,
     /// True if the meter's values are estimates; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub estimated: bool,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{SourceKind, SourceProblem, SourceReading, Timestamp};
+use super::{Date, SeatLevel, SourceKind, SourceProblem, SourceReading, Timestamp, Verdict};
 
 impl SourceKind {
     /// Returns true if a source of this kind is read by a status program.
@@ -58,6 +58,10 @@ pub struct SourceSurvey {
     pub age_ms: u64,
     /// True if a part of the server is down, so that features may be missing.
     pub partial: bool,
+    /// True if no part of the server is down, so that it no longer has the features that are missing. Their licenses
+    /// are then dropped, unless they have expired.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub complete: bool,
     /// True if expiry dates may be missing.
     pub lacks_dates: bool,
     /// The holders by feature.
@@ -107,6 +111,49 @@ pub struct SourceFeature {
     pub seat_type: Option<String>,
     /// The time of the feature's last reading.
     pub read_at: Option<Timestamp>,
+    /// The use in a period; absent unless the request selects one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<FeatureUse>,
+}
+
+/// The use of a feature in a period. A figure is null if the period has no data for it.
+///
+/// *Demand* is the sum of the checkouts, the idle reservations and the requests in the server's own queue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct FeatureUse {
+    /// The highest number of seats that were checked out.
+    pub peak: Option<u64>,
+    /// The number of seats that covers the demand for 99% of the measured time.
+    pub p99: Option<u64>,
+    /// The time for which the demand was at or above the issued seats, in milliseconds.
+    pub full_ms: Option<u64>,
+    /// The total time for which seats were checked out, in milliseconds.
+    pub held_ms: Option<u64>,
+    /// The last day with a checkout, which can be outside the period; null if there was none in 400 days.
+    pub last_used: Option<Date>,
+    /// The number of days of which some or all of the seat time is missing.
+    pub unknown_days: u32,
+}
+
+/// The demand for a feature in a period.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct FeatureDemand {
+    /// The name of the source.
+    pub source: String,
+    /// The name of the feature.
+    pub feature: String,
+    /// The number of seats now; null if it is unlimited or unknown.
+    pub issued: Option<u64>,
+    /// The figures of the period.
+    pub usage: FeatureUse,
+    /// The time at each demand, in ascending order. Numbers without any time are omitted.
+    pub levels: Vec<SeatLevel>,
+    /// The verdict on the seats that are issued now.
+    pub verdict: Verdict,
 }
 
 /// A holder of a source's feature, as of its last reading.

@@ -138,6 +138,12 @@ pub struct Statement {
     /// The seat type that the request chose, if any.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     pub seat_type: Option<String>,
+    /// The source that the request chose, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// The feature of that source. It takes the place of a seat type in `seat_types`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feature: Option<String>,
     /// True if the caller may only see their own pools.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub owned_only: bool,
@@ -218,10 +224,10 @@ impl StatementIndex {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct StatementSeatType {
-    /// The seat type.
+    /// The seat type, or the feature that the request chose.
     #[serde(rename = "type")]
     pub product: String,
-    /// The total time for which seats were held, in milliseconds.
+    /// The total time for which seats were held, in milliseconds. For a bound type, it includes the use outside the queue.
     pub held_ms: u64,
     /// The users, largest first.
     pub users: Vec<StatementHolder>,
@@ -231,6 +237,9 @@ pub struct StatementSeatType {
     /// later time is missing from `held_ms`. Absent for a licensed type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_sessions: Option<u64>,
+    /// True if the names of a feature's users are no longer kept for some days. No cost is then split among `users`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_names: bool,
 }
 
 impl StatementSeatType {
@@ -262,6 +271,9 @@ pub struct StatementHolder {
     /// The time for which workers were held, if `by` is `workers`. The share and the cost then follow this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worker_ms: Option<u64>,
+    /// True for the row `(outside the queue)`, which has the checkouts of a bound type's feature that no job held.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub outside: bool,
 }
 
 impl Statement {
@@ -283,6 +295,8 @@ impl Statement {
     pub const NO_GROUP: &str = "(no group)";
     /// The label of a user without a name.
     pub const OTHER_USERS: &str = "(other users)";
+    /// The name of the row for a bound type's use by others than the queue's jobs.
+    pub const OUTSIDE: &str = "(outside the queue)";
 }
 
 /// The largest consumers of a period.

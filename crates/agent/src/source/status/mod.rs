@@ -76,6 +76,9 @@ impl StatusProgram {
             .retain(|name, _| patterns.is_empty() || patterns.iter().any(|(_, glob)| glob.matches(name.as_bytes())));
         let unmatched = patterns.iter().find(|(_, glob)| !features.keys().any(|name| glob.matches(name.as_bytes())));
 
+        // Only the vendors' programs say whether a daemon is down.
+        let is_complete = self.kind != SourceKind::Command && outage.is_none();
+
         // An outage does not matter if all the features that were asked for have been read.
         let has_all_features = !patterns.is_empty() && unmatched.is_none();
         let outage = if has_all_features { None } else { outage };
@@ -116,6 +119,7 @@ impl StatusProgram {
         findings.holders = Some(SourceHolders { interval_ms: millis(self.config.interval), hosts: BTreeMap::new() });
         findings.survey = Some(SourceSurvey {
             partial: outage.is_some(),
+            complete: is_complete,
             lacks_dates: !has_dates,
             holders: holders(features, self.config.sends_user_names),
             age_ms: millis(began.elapsed()),

@@ -19,7 +19,7 @@ use crate::domain::time::Moment;
 
 /// A source counts as `watched` all day if its readings are at most this far apart. That is long enough for an agent
 /// that runs once an hour.
-const MAX_READING_GAP_MS: u64 = 2 * 3_600_000;
+pub const MAX_READING_GAP_MS: u64 = 2 * 3_600_000;
 
 /// The demand of one day.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

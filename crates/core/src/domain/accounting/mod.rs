@@ -12,14 +12,17 @@ pub mod acceptance;
 pub mod adjustment;
 pub mod correction;
 pub mod demand;
+pub mod features;
 pub mod figure;
 pub(super) mod forgotten;
 pub mod late_usage;
 pub(super) mod legacy;
 pub mod lost;
 pub mod notice;
+pub mod outside;
 pub mod seats;
 pub mod settlement;
+pub mod shares;
 pub mod silence;
 pub mod volume;
 pub mod withdrawal;
@@ -31,9 +34,11 @@ use adjustment::{Adjustment, Target};
 use correction::estimate::{self, Evidence};
 use correction::{Basis, Correction, Corrections};
 use demand::{DayDemand, OpenDemand};
+use features::{OpenSource, SourceTime};
 use forgotten::{DiscardedSequences, Removals, removal_parts};
 use late_usage::LateUsage;
 use notice::Notices;
+use outside::{OpenOutside, OutsideDay};
 use seats::{OpenDay, SeatTime, Unit};
 use serde::{Deserialize, Serialize};
 use settlement::Days;
@@ -41,7 +46,7 @@ use silence::ClosedSilence;
 use volume::Volume;
 use withdrawal::{Meter, Withdrawal};
 
-use super::name::{Map, SlaveId};
+use super::name::{Map, Name, SlaveId};
 use super::pool::PoolUid;
 use super::state::State;
 use super::time::{Day, Moment, WrongDays};
@@ -92,6 +97,13 @@ pub struct Accounting {
     // These are empty before rules version 18.
     accepted_losses: Map<SlaveId, Vec<AcceptedLoss>>,
     removals: Removals,
+
+    // These are empty before rules version 20.
+    /// The seat time of the features of each source. All of these archives share one limit of rows.
+    pub features: Map<Name, Archive<SourceTime>>,
+    open_features: Map<Name, OpenSource>,
+    pub outside: Archive<OutsideDay>,
+    open_outside: Map<Name, OpenOutside>,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -117,6 +129,10 @@ pub(super) enum Part {
     CorrectionWithEvidence(Arc<Correction>, Basis, Evidence),
     AcceptedLosses(SlaveId, Vec<AcceptedLoss>),
     Removals(Vec<(u64, Moment)>),
+    Features(Name, Day, Arc<SourceTime>),
+    OpenFeatures(Name, OpenSource),
+    Outside(Day, Arc<OutsideDay>),
+    OpenOutside(Name, OpenOutside),
 }
 
 impl Accounting {
@@ -142,6 +158,10 @@ impl Accounting {
             closed_silences,
             accepted_losses,
             removals,
+            features,
+            open_features,
+            outside,
+            open_outside,
         } = self;
 
         let [open_seats, open_workers] = open.clone();
@@ -164,7 +184,15 @@ impl Accounting {
             .chain(settled_days.iter().map(|(slave, days)| Part::SettledDays(slave.clone(), days.clone())))
             .chain(closed_silences.iter().map(|(slave, all)| Part::ClosedSilences(slave.clone(), all.clone())))
             .chain(accepted_losses.iter().map(|(slave, all)| Part::AcceptedLosses(slave.clone(), all.clone())))
-            .chain(removal_parts(removals));
+            .chain(removal_parts(removals))
+            .chain(
+                features
+                    .iter()
+                    .flat_map(|(name, days)| days.parts(move |day, time| Part::Features(name.clone(), day, time))),
+            )
+            .chain(open_features.iter().map(|(name, open)| Part::OpenFeatures(name.clone(), open.clone())))
+            .chain(outside.parts(Part::Outside))
+            .chain(open_outside.iter().map(|(name, open)| Part::OpenOutside(name.clone(), *open)));
         (parts, late_usage, notices)
     }
 
@@ -192,6 +220,10 @@ impl Accounting {
             Part::ClosedSilences(slave, all) => _ = self.closed_silences.insert(slave, all),
             Part::AcceptedLosses(slave, all) => _ = self.accepted_losses.insert(slave, all),
             Part::Removals(removals) => self.removals.extend(removals),
+            Part::Features(source, day, time) => self.features.entry(source).or_default().insert(day, time),
+            Part::OpenFeatures(source, open) => _ = self.open_features.insert(source, open),
+            Part::Outside(day, types) => self.outside.insert(day, types),
+            Part::OpenOutside(seat_type, open) => _ = self.open_outside.insert(seat_type, open),
         }
     }
 
@@ -207,6 +239,8 @@ impl Accounting {
         self.workers.redate(wrong);
         self.demand.redate(wrong);
         self.lost.redate(wrong);
+        self.outside.redate(wrong);
+        features::redate(self, wrong);
         self.late_usage.redate(wrong);
         self.notices.redate(wrong);
         adjustment::redate(self, wrong);
@@ -264,7 +298,7 @@ impl<T> Archive<T> {
         later.iter().take_while(move |(other, _)| *other == day).map(|(_, entry)| entry)
     }
 
-    fn parts(&self, part: fn(Day, Arc<T>) -> Part) -> impl Iterator<Item = Part> {
+    fn parts(&self, part: impl Fn(Day, Arc<T>) -> Part) -> impl Iterator<Item = Part> {
         self.0.iter().map(move |(day, entry)| part(*day, Arc::clone(entry)))
     }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::{features, outside};
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::seat::Session;
@@ -76,9 +77,14 @@ pub struct TypeTime {
 
 impl SeatTime {
     fn rows(&self) -> usize {
-        let groups = |time: &TypeTime| time.groups.iter().map(|(names, _)| names.len().max(1)).sum::<usize>();
-        1 + self.types.values().map(|time| 1 + time.levels.len() + time.users.len() + groups(time)).sum::<usize>()
+        let rows = |time: &TypeTime| 1 + time.levels.len() + time.users.len() + group_rows(&time.groups);
+        1 + self.types.values().map(rows).sum::<usize>()
     }
+}
+
+/// Returns how many rows of an archive the time of these combinations of groups takes.
+pub(super) fn group_rows(groups: &[(Vec<Name>, u64)]) -> usize {
+    groups.iter().map(|(names, _)| names.len().max(1)).sum()
 }
 
 /// The measurements of the current day.
@@ -244,6 +250,12 @@ pub(in crate::domain) fn keep_groups(state: &mut State, user: &Name) {
     }
 }
 
+/// Returns the groups of the users who were deleted today, unless they have been created again.
+pub(super) fn former_groups(state: &State) -> impl Iterator<Item = (&Name, &Vec<Name>)> {
+    let deleted = state.accounting.open[Unit::Seats as usize].iter().flat_map(|open| &open.former_groups);
+    deleted.filter(|(user, _)| !state.accounts.users.contains_key(*user))
+}
+
 /// Archives the current day and starts measuring the day of the `next` calendar. Days in between, on which the cluster
 /// never ran, are not measured.
 pub(in crate::domain) fn close_day(state: &mut State, next: &Calendar) {
@@ -263,6 +275,8 @@ pub(in crate::domain) fn archive(state: &mut State) {
         time.types.values_mut().for_each(|time| time.levels = Vec::new());
         state.accounting.workers.push(state.calendar.today, time, SeatTime::rows);
     }
+    features::archive(state);
+    outside::archive(state);
 }
 
 /// Discards the current measurements and starts new ones at `since`.
@@ -272,4 +286,6 @@ pub(in crate::domain) fn restart(state: &mut State, since: Moment) {
             state.accounting.open[unit as usize] = Some(Arc::new(OpenDay::new(state, unit, since)));
         }
     }
+    features::restart(state, since);
+    outside::restart(state, since);
 }

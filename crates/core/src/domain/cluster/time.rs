@@ -96,6 +96,7 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     rewind_seats(state, rewind);
     binding::time_back(state, |at| rewind.moment(at));
     accounting::seats::restart(state, to);
+    accounting::features::time_back(state, |at| rewind.moment(at));
     accounting::forgotten::time_back(state);
     gate::time_back(state, rewind.ms);
     source::time_back(state, |at| rewind.moment(at));

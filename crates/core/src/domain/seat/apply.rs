@@ -41,6 +41,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     }
     proofs::remember(state, event);
     accounting::seats::measure(state, event);
+    accounting::outside::measure(state, event);
 
     prepare(state, event);
 

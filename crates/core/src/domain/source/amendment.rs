@@ -17,6 +17,9 @@ use crate::domain::time::{Moment, NEVER};
 /// How long a feature stays listed after it was last read. Its history stays for longer.
 const MISSING_FEATURE_MS: u64 = 30 * 24 * 3_600_000;
 
+/// A feature that disappears within this time before its license ends is taken to have expired.
+const EXPIRY_MARGIN_MS: u64 = 24 * 3_600_000;
+
 /// The difference between two descriptions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amendment {
@@ -62,6 +65,12 @@ impl Amendment {
 }
 
 impl Description {
+    /// Returns the meter with this name. Nodes sort the meters of a description before they propose it.
+    #[must_use]
+    pub fn meter(&self, name: &str) -> Option<&Meter> {
+        self.meters.binary_search_by(|meter| meter.name.as_str().cmp(name)).ok().map(|at| &self.meters[at])
+    }
+
     /// Returns the licenses by the name of their meter.
     #[must_use]
     pub fn licenses_by_meter(&self) -> BTreeMap<&Name, Vec<&SourceLicense>> {
@@ -82,6 +91,8 @@ pub struct FeatureObservation<'a> {
     pub bound: BTreeSet<&'a Name>,
     /// False if the agent knows that expiry dates may be missing.
     pub has_all_dates: bool,
+    /// True if the agent knows that no vendor daemon is down, so that the server no longer has a feature that is missing.
+    pub is_complete: bool,
 }
 
 impl FeatureObservation<'_> {
@@ -91,6 +102,7 @@ impl FeatureObservation<'_> {
     ///
     /// For example, the source has the features A and B with their expiry dates, and a reading shows only A, without a
     /// date. A keeps its dates, unless all of them have passed. B stays listed until 30 days after it was last read.
+    /// If the reading is complete, a renewal has dropped or renamed B, which loses the licenses that had not yet expired.
     #[must_use]
     pub fn merged_with(&self, source: &Source, now: Moment) -> (Description, usize) {
         let mut old_licenses = source.description.licenses_by_meter();
@@ -100,7 +112,11 @@ impl FeatureObservation<'_> {
         let mut omitted = 0;
         for meter in self.meters_by_priority(source, now) {
             let is_counted = self.counted.contains(&meter.name);
-            let old = old_licenses.remove(&meter.name).unwrap_or_default();
+            let mut old = old_licenses.remove(&meter.name).unwrap_or_default();
+            if self.is_complete && self.description.meter(&meter.name).is_none() {
+                old.retain(|license| license.expires <= now.plus_ms(EXPIRY_MARGIN_MS));
+            }
+
             let new = new_licenses.remove(&meter.name).unwrap_or_default();
             // Keep the old dates if the reading adds nothing to them. But if they have all passed and the server still
             // counts the feature, it must have been renewed, so they are dropped.

@@ -180,6 +180,7 @@ pub struct Series {
 pub struct MeterDay {
     pub day: Day,
     pub used: u64,
+    /// The day's last limit or, for a gauge since rules version 20, its highest.
     pub limit: Option<u64>,
 }
 
@@ -360,9 +361,9 @@ fn check_total_items(state: &State, name: &Name, description: &Description, max_
 
 pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
     super::accounting::demand::check_source(state, event.source());
+    super::accounting::features::measure(state, event);
     let now = state.now;
     let today = state.calendar.today;
-    let keeps_peaks = state.rules.keeps_source_counter_peaks();
     let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
 
     match event {
@@ -372,9 +373,9 @@ pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
         }
         SourceEvent::Surveyed { changes, .. } => {
             let reading = source.survey.apply(changes);
-            source.was_read(&reading, now, today, keeps_peaks);
+            source.was_read(&reading, now, today, state.rules);
         }
-        SourceEvent::Read { reading, .. } => source.was_read(reading, now, today, keeps_peaks),
+        SourceEvent::Read { reading, .. } => source.was_read(reading, now, today, state.rules),
         SourceEvent::Assessed { verdict, .. } => source.verdict = Arc::clone(verdict),
         SourceEvent::Forgotten { source } => drop(state.sources.remove(source)),
     }
@@ -396,9 +397,9 @@ impl Source {
         }
     }
 
-    /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero. If
-    /// `keeps_peaks` is false, as under older rules, a daily meter stores the day's last value instead of its highest.
-    fn was_read(&mut self, reading: &Reading, now: Moment, today: Day, keeps_peaks: bool) {
+    /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero.
+    fn was_read(&mut self, reading: &Reading, now: Moment, today: Day, rules: Rules) {
+        let keeps_peaks = rules.keeps_source_counter_peaks();
         self.kind = reading.kind.clone();
         self.problem = reading.problem.clone();
         self.tried = now;
@@ -414,9 +415,19 @@ impl Source {
             series.latest = used;
             series.at = now;
 
+            // The day's peak may predate a reduction of the limit, and would then look like overuse.
+            let mut limit = meter.limit;
+            if rules.keeps_highest_limits()
+                && !meter.daily
+                && let Some(earlier) =
+                    series.days.iter().rev().take_while(|one| one.day >= day).find(|one| one.day == day)
+            {
+                limit = limit.zip(earlier.limit).map(|(new, old)| new.max(old));
+            }
+
             // Skip the update if the day's entry would not change and no day is old enough to drop. This is the usual
             // case, and avoids copying the histories of thousands of meters.
-            let is_up_to_date = |last: &MeterDay| last.day == day && last.used >= used && last.limit == meter.limit;
+            let is_up_to_date = |last: &MeterDay| last.day == day && last.used >= used && last.limit == limit;
             if keeps_peaks
                 && series.days.last().is_some_and(is_up_to_date)
                 && series.days[0].day > today.back(MAX_METER_DAYS)
@@ -425,7 +436,7 @@ impl Source {
             }
 
             let days = Arc::make_mut(&mut series.days);
-            let new = MeterDay { day, used, limit: meter.limit };
+            let new = MeterDay { day, used, limit };
             match days.binary_search_by_key(&day, |one| one.day) {
                 Ok(at) if meter.daily && !keeps_peaks => days[at] = new,
                 Ok(at) => days[at] = MeterDay { used: used.max(days[at].used), ..new },

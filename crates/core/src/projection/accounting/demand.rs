@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quartermaster_types::api::DayState;
 
 use super::day_state;
+use super::features::FeatureDays;
 use super::missing_data::{self, Shortfall};
 use super::statement::SeatDays;
 use super::unreported::{self, Unreported};
@@ -87,6 +88,7 @@ pub struct PastDemand<'a> {
     /// The statistics of each seat type, for the days on which it had any activity.
     pub seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
     pub seat_time: SeatDays,
+    pub features: FeatureDays,
     pub missing_data: Vec<Shortfall<'a>>,
     pub(super) unreported: BTreeMap<Name, Unreported>,
     /// The stacks that have no usage at all, and a silent slave.
@@ -99,6 +101,7 @@ impl<'a> PastDemand<'a> {
         let records = Records::new(state, period);
         let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
+        let features = FeatureDays::new(state, period, None);
         let missing_data: Vec<_> = missing_data::in_period(state, period).collect();
         let unreported = unreported::by_stack(state, usage, stacks.keys(), &missing_data);
         let seats = seat_days(state, period);
@@ -110,7 +113,18 @@ impl<'a> PastDemand<'a> {
             silent_stacks = missing_data::stacks_with_silence(state, period);
             silent_stacks.retain(|stack| !has_usage(stack));
         }
-        PastDemand { state, period, records, stacks, seats, seat_time, missing_data, unreported, silent_stacks }
+        PastDemand {
+            state,
+            period,
+            records,
+            stacks,
+            seats,
+            seat_time,
+            features,
+            missing_data,
+            unreported,
+            silent_stacks,
+        }
     }
 
     /// Returns pairs of a number of seats and the milliseconds for which exactly that many were held. Days that lost

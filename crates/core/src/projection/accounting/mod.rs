@@ -9,6 +9,7 @@
 pub mod day_state;
 pub mod demand;
 pub mod entries;
+pub mod features;
 pub mod missed_days;
 pub mod missing_data;
 pub mod remedies;

@@ -13,6 +13,7 @@ use super::day_state;
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
 use crate::domain::accounting::settlement::Days;
+use crate::domain::accounting::shares::{add, split};
 use crate::domain::accounting::withdrawal::Meter;
 use crate::domain::accounting::{MAX_DAYS, figure, late_usage, volume};
 use crate::domain::name::Name;
@@ -180,7 +181,7 @@ pub fn indexes(state: &State, usage: &UsageHistory, period: Days) -> Vec<(Name, 
 }
 
 /// The seat time or worker time of a period, in order of days. A day can have several entries if the time was set back.
-pub struct SeatDays(Vec<(Day, Arc<SeatTime>)>);
+pub struct SeatDays(pub(super) Vec<(Day, Arc<SeatTime>)>);
 
 /// The seat time of one type, in milliseconds. Both lists add up to the same time, and begin with the largest item.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -251,22 +252,24 @@ impl SeatDays {
     #[must_use]
     pub fn expired_bound_sessions(&self, state: &State, seat_type: &Name) -> Option<u64> {
         let is_bound_now = state.seats.bindings.is_external(seat_type);
-        let mut expired = None;
-        for entries in self.0.chunk_by(|one, other| one.0 == other.0) {
-            let day = entries[0].0;
-            let mut times = entries.iter().filter_map(|(_, time)| time.types.get(seat_type));
-            if times.any(|time| time.licensed > 0) {
-                continue;
-            }
+        let bound =
+            self.unlicensed_days(seat_type).filter(|day| is_bound_now || SeatDays::had_seats(state, seat_type, *day));
+        let expired =
+            |day| state.seats.days.get(&(day, seat_type.clone())).map_or(0, |statistics| statistics.lease_ended);
+        bound.map(expired).reduce(u64::saturating_add)
+    }
 
-            // No license covered this day. The type counts as bound on it if it is bound now, or if it had seats all
-            // the same, which can only have come from another server.
-            let statistics = state.seats.days.get(&(day, seat_type.clone())).copied().unwrap_or_default();
-            if is_bound_now || (day < state.calendar.today && statistics.count > 0) {
-                *expired.get_or_insert(0) += statistics.lease_ended;
-            }
-        }
-        expired
+    /// Returns the measured days on which no license covered a type.
+    pub(super) fn unlicensed_days(&self, seat_type: &Name) -> impl Iterator<Item = Day> {
+        let is_licensed = move |time: &SeatTime| time.types.get(seat_type).is_some_and(|time| time.licensed > 0);
+        let days = self.0.chunk_by(|one, other| one.0 == other.0);
+        days.filter(move |entries| !entries.iter().any(|(_, time)| is_licensed(time))).map(|entries| entries[0].0)
+    }
+
+    /// Returns true if a type had seats on a past day. Without a license, they can only have come from another server.
+    pub(super) fn had_seats(state: &State, seat_type: &Name, day: Day) -> bool {
+        let statistics = state.seats.days.get(&(day, seat_type.clone()));
+        day < state.calendar.today && statistics.is_some_and(|statistics| statistics.count > 0)
     }
 
     /// Leaves out the days that lost data in a restore or a long outage. Their seat time is too high, because sessions
@@ -325,38 +328,8 @@ impl SeatDays {
     }
 }
 
-pub(in crate::projection) fn add<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, amount: u64) {
-    let sum = sums.entry(key).or_default();
-    *sum = sum.saturating_add(amount);
-}
-
 fn ranked(sums: BTreeMap<Option<&Name>, u64>) -> Vec<(Option<Name>, u64)> {
     let mut rows: Vec<_> = sums.into_iter().map(|(name, ms)| (name.cloned(), ms)).collect();
     rows.sort_by_key(|(_, ms)| Reverse(*ms));
     rows
-}
-
-/// Splits `total` in proportion to `weights` by the largest remainder method, so that the parts add up to `total`.
-/// Among equal remainders, earlier parts are rounded up first. If all weights are 0, so are all parts.
-///
-/// For example, 10 split by 1, 2 and 4 is 1.43, 2.86 and 5.71. Rounding down leaves 2 over, so the parts are 1, 3 and
-/// 6.
-#[must_use]
-pub fn split(total: u64, weights: &[u64]) -> Vec<u64> {
-    let total_weight: u128 = weights.iter().copied().map(u128::from).sum();
-    if total_weight == 0 {
-        return vec![0; weights.len()];
-    }
-
-    let scaled = |index: usize| u128::from(total) * u128::from(weights[index]);
-    let mut parts: Vec<u64> =
-        (0..weights.len()).map(|index| u64::try_from(scaled(index) / total_weight).unwrap_or(total)).collect();
-
-    let left_over = total - parts.iter().sum::<u64>();
-    let mut order: Vec<usize> = (0..weights.len()).collect();
-    order.sort_by_cached_key(|index| Reverse(scaled(*index) % total_weight));
-    for (index, _) in order.into_iter().zip(0..left_over) {
-        parts[index] += 1;
-    }
-    parts
 }

@@ -16,14 +16,14 @@ use quartermaster_types::quantity::{at_least, counted, human};
 
 use super::demand::{PastDemand, StackDay};
 use super::unreported::Unreported;
-use crate::domain::accounting::late_usage;
+use crate::domain::accounting::{features, late_usage};
 use crate::domain::license::allowance::Allowance;
 use crate::domain::license::{Format, License};
 use crate::domain::name::Name;
 use crate::domain::pool::Quota;
 use crate::domain::seat::history::SeatDay;
+use crate::domain::source::Source;
 use crate::domain::source::survey::{Holding, holders_of};
-use crate::domain::source::{Source, SourceLicense};
 use crate::domain::time::Day;
 use crate::projection::license::expiry::{Coverage, Loss};
 
@@ -272,42 +272,63 @@ fn seat_doubt(past: &PastDemand<'_>, seat_type: &Name, unmet: &[Day], last_full:
     last_full.map(|day| format!("No seat or no worker was left on {day}, so demand may have been higher"))
 }
 
-/// Judges a limit for the meter of a source's license. `is_shared` is true if other sources use the same license.
+/// Judges a limit for a source's meter, which counts in `unit`. `is_shared` is true if other sources use the same license.
 #[must_use]
 pub fn of_meter(
     past: &PastDemand<'_>,
-    (name, source, license): (&Name, &Source, &SourceLicense),
+    (name, source): (&Name, &Source),
+    (meter, unit): (&Name, &str),
     limit: u64,
     is_shared: bool,
 ) -> Verdict {
     let state = past.state;
+    let history = past.features.of(name, meter);
     let mut findings = Findings::default();
     let mut peak = 0;
+    let mut highest_demand = 0;
+    let mut unmeasured_peak = None;
 
-    let days = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
+    let days = source.series.get(meter).into_iter().flat_map(|series| series.days.iter());
     for usage in days.filter(|usage| (past.period.from..=past.period.to).contains(&usage.day)) {
-        let day_state = past.records.state(state, usage.day, |record| record.watched.contains(name));
+        // Some days have only a peak: those of a source without features, and those up to the cluster's upgrade.
+        let measured = history.highest_demand(usage.day);
+        let day_state = if measured.is_some() && usage.day > features::first_day(state) {
+            history.state(state, usage.day)
+        } else {
+            unmeasured_peak = unmeasured_peak.max(Some(usage.used));
+            past.records.state(state, usage.day, |record| record.watched.contains(name))
+        };
+
+        let demand = usage.used.max(measured.unwrap_or(0));
         findings.observed_days += u32::from(day_state != DayState::Unknown);
-        findings.short_days += u64::from(usage.used > limit);
+        findings.short_days += u64::from(demand > limit);
         peak = peak.max(usage.used);
-        if usage.used > 0 && usage.limit == Some(usage.used) {
+        highest_demand = highest_demand.max(demand);
+
+        let was_full = history.on(usage.day).any(|time| time.full_ms > 0);
+        if was_full || (usage.used > 0 && usage.limit == Some(usage.used)) {
             findings.doubt = Some(format!("The limit was reached on {}, so demand may have been higher", usage.day));
         }
     }
-    findings.peak = format!("The highest reading was {}", needed_text(peak, &license.unit));
 
-    // Readings leave out the seats that the server reserves, and the jobs that wait for it in this cluster's queue.
-    let reserved =
-        holders_of(&source.survey.holders, &license.meter).filter(|(holder, _)| holder.holding == Holding::Reserved);
-    let with_reserved = reserved.map(|(_, seats)| seats).fold(peak, u64::saturating_add);
+    findings.peak = format!("The highest reading was {}", needed_text(peak, unit));
+    if highest_demand > peak {
+        findings.peak += &format!(", or {highest_demand} with those that were reserved or requested");
+    }
 
-    let bound = state.seats.bindings.of_source(name).filter(|(_, bound)| bound.binding.feature == license.meter);
+    // A peak leaves out the seats that the server reserves, and no reading shows the jobs in this cluster's queue.
+    let reserved = holders_of(&source.survey.holders, meter).filter(|(holder, _)| holder.holding == Holding::Reserved);
+    let reserved = reserved.map(|(_, seats)| seats).fold(0, u64::saturating_add);
+    let lacks_room_for_reserved =
+        unmeasured_peak.is_some_and(|peak| peak.saturating_add(reserved) > limit.max(highest_demand));
+
+    let bound = state.seats.bindings.of_source(name).filter(|(_, bound)| bound.binding.feature == *meter);
     let mut bound_days = bound.filter_map(|(seat_type, _)| past.seats.get(seat_type)).flatten();
 
     let doubts = [
         (bound_days.any(|day| has_unmet_demand(day)), "Jobs were refused or had to wait"),
-        (with_reserved > limit.max(peak), "The server also keeps seats reserved"),
-        (source.verdict.estimated.contains(&license.meter), "The readings are estimates"),
+        (lacks_room_for_reserved, "The server also keeps seats reserved"),
+        (source.verdict.estimated.contains(meter), "The readings are estimates"),
         (is_shared, "Other sources use the same license"),
     ];
     if let Some((_, doubt)) = doubts.into_iter().find(|(applies, _)| *applies) {

@@ -10,6 +10,7 @@ use quartermaster_types::api::SourceState;
 use quartermaster_types::duration::DAY_MS;
 
 use crate::domain::name::Name;
+use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
 use crate::projection::license::expiry::EXPIRY_DAYS;
@@ -43,7 +44,7 @@ pub fn is_silent(source: &Source, now: Moment) -> bool {
 #[must_use]
 pub fn is_unlicensed(source: &Source, now: Moment) -> bool {
     let is_valid = |license: &SourceLicense| {
-        (license.starts..license.expires).contains(&now) && meter_named(source, &license.meter).is_some()
+        (license.starts..license.expires).contains(&now) && source.description.meter(&license.meter).is_some()
     };
     let licenses = &source.description.licenses;
     let is_known = source.problem.is_empty() || !licenses.is_empty();
@@ -132,11 +133,20 @@ pub fn current(source: &Source, meter: &Meter, now: Moment) -> Option<u64> {
     source.series.get(&meter.name).filter(is_current).map(|series| series.latest)
 }
 
-/// Returns the meter with this name. Nodes sort the meters of a description before they propose it.
+/// Returns the seats of a feature that are checked out. They are unknown if the last reading lacks the feature, because
+/// its vendor daemon may be down.
 #[must_use]
-pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
-    let meters = &source.description.meters;
-    meters.binary_search_by(|meter| meter.name.as_str().cmp(name)).ok().map(|at| &meters[at])
+pub fn checked_out(source: &Source, meter: &Meter, now: Moment) -> Option<u64> {
+    let is_in_last_reading = source.series.get(&meter.name).map(|series| series.at) == source.read;
+    if is_in_last_reading { current(source, meter, now) } else { None }
+}
+
+/// Returns the seats of a feature that the server lists as held in this way, if they are known.
+#[must_use]
+pub fn listed_seats(source: &Source, meter: &Meter, holding: Holding, now: Moment) -> Option<u64> {
+    let is_known = checked_out(source, meter, now).is_some() && source.survey.values.contains_key(&meter.name);
+    let holders = holders_of(&source.survey.holders, &meter.name).filter(|(holder, _)| holder.holding == holding);
+    is_known.then(|| holders.map(|(_, seats)| seats).fold(0, u64::saturating_add))
 }
 
 /// The lowering of a meter's limit by the expiry of a license.
@@ -156,8 +166,11 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
 /// Returns the expiries of licenses in use that lower a limit. A license that expired long ago is included only if it was
 /// the last to expire. The end of an overlap with an early renewal only counts while it is ahead.
 pub fn lowerings(source: &Source, now: Moment) -> impl Iterator<Item = Lowering<'_>> {
-    let in_use =
-        source.description.licenses_by_meter().into_iter().filter(|(meter, _)| meter_named(source, meter).is_some());
+    let in_use = source
+        .description
+        .licenses_by_meter()
+        .into_iter()
+        .filter(|(meter, _)| source.description.meter(meter).is_some());
     let timelines: BTreeMap<&str, Timeline> =
         in_use.map(|(meter, all)| (meter.as_str(), Timeline::new(&all))).collect();
 

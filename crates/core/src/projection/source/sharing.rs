@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::SourceKind;
 
-use super::{current, expiries, has_features, is_covered, meter_named};
+use super::{current, expiries, has_features, is_covered};
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Source, SourceLicense};
 use crate::domain::state::State;
@@ -125,7 +125,7 @@ impl<'a> Sharing<'a> {
             // Count a source only if its meter's limit equals this license's amount. Otherwise the meter has further
             // licenses, and its usage cannot be attributed to this one.
             let in_use = |(name, source, own): LicenseCopy<'a>| {
-                let meter = meter_named(source, &own.meter).filter(|meter| meter.limit == Some(limit))?;
+                let meter = source.description.meter(&own.meter).filter(|meter| meter.limit == Some(limit))?;
                 Some((name, source, meter))
             };
             let users: Vec<_> = copies.into_iter().filter_map(in_use).collect();

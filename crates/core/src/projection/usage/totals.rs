@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::breakdown::Breakdown;
 use crate::domain::accounting::settlement::Days;
-use crate::projection::accounting::statement::add;
+use crate::domain::accounting::shares::add;
 use crate::projection::select::smallest;
 
 /// Returns the bytes of a period, and the `limit` largest names with their bytes, the largest first.

@@ -11,6 +11,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::projection::accounting::day_state;
 use quartermaster_core::projection::accounting::entries::Entry;
+use quartermaster_core::projection::accounting::features::FeatureHistory;
 use quartermaster_core::projection::accounting::statement::SeatDays;
 
 use crate::error::{ApiError, BadRequest};
@@ -33,16 +34,20 @@ pub(in crate::native) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>
     Ok((Some(from), Some(to)))
 }
 
-/// Returns the period that a request selects, or `default` if it selects none. `to` defaults to today, and is only
-/// allowed together with `from`.
+/// Returns the period that a request selects, or `default` if it selects none.
 pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result<Days> {
+    selected(call)?.map_or_else(|| of_preset(default, &call.view().state), Ok)
+}
+
+/// Returns the period that a request selects, if any. `to` defaults to today, and is only allowed together with `from`.
+pub(in crate::native) fn selected(call: &Call) -> Result<Option<Days>> {
     let today = call.view().state.calendar.today;
     match bounds(call)? {
-        (None, None) => of_preset(default, &call.view().state),
+        (None, None) => Ok(None),
         (None, Some(_)) => Err(bad("from", "is required if `to` is given")),
         (Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
         (Some(from), Some(to)) if from > to => Err(bad("from", "must not be later than `to`")),
-        (Some(from), to) => Ok(Days { from, to: to.unwrap_or(today) }),
+        (Some(from), to) => Ok(Some(Days { from, to: to.unwrap_or(today) })),
     }
 }
 
@@ -127,8 +132,9 @@ impl<'a> CoverageNotes<'a> {
         coverage
     }
 
-    /// Returns the coverage of the time for which seats, or their workers, were held.
-    pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
+    /// Returns the coverage of the time for which seats, or their workers, were held. The days in `unknown`, which
+    /// are sorted, lack some of that time for a reason that already has a note.
+    pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit, unknown: &[Date]) -> PeriodCoverage {
         let state = self.state;
         let (measure, is_measured, required_version) = match unit {
             Unit::Seats => ("Seat time", state.rules.keeps_accounting(), 8),
@@ -136,17 +142,37 @@ impl<'a> CoverageNotes<'a> {
         };
 
         let partial = measured.partial_day();
-        let was_measured_all_day = |day: Day| Some(day) != partial;
-        let coverage = self.coverage(measure, &measured.days(), &[], |day| {
+        let was_measured_all_day = |day: Day| Some(day) != partial && unknown.binary_search(&day.into()).is_err();
+        let coverage = self.coverage(measure, &measured.days(), unknown, |day| {
             day_state::of_measured(state, day, was_measured_all_day(day))
         });
         if !is_measured {
-            let remedy = "Run `quartermaster cluster upgrade`.";
-            self.notes.push(format!(
-                "{measure} is only measured once the cluster has adopted rules version {required_version}. {remedy}"
-            ));
+            self.needs_rules(measure, required_version);
         }
         coverage
+    }
+
+    /// Returns the coverage of a feature's seat time.
+    pub(in crate::native) fn of_feature(&mut self, history: &FeatureHistory<'_>) -> PeriodCoverage {
+        let state = self.state;
+        let days = history.days();
+        let is_unknown = |day: &&Day| history.state(state, **day) == DayState::Unknown;
+        let partial: Vec<Date> = days.iter().filter(is_unknown).map(|day| (*day).into()).collect();
+
+        let coverage = self.coverage("Seat time", &days, &partial, |day| history.state(state, day));
+        if !partial.is_empty() {
+            self.notes.push(format!("The feature was not read throughout {}.", days_text(&partial)));
+        }
+        if !state.rules.measures_features() {
+            self.needs_rules("The seat time of features", 20);
+        }
+        coverage
+    }
+
+    fn needs_rules(&mut self, measure: &str, version: u32) {
+        let remedy = "Run `quartermaster cluster upgrade`.";
+        self.notes
+            .push(format!("{measure} is only measured once the cluster has adopted rules version {version}. {remedy}"));
     }
 
     /// Returns the coverage of one measure, such as "Volume", and adds notes about its gaps.

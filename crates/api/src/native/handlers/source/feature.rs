@@ -9,9 +9,12 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::source::survey::{Holding, holders_of};
 use quartermaster_core::domain::source::{Meter, Source};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::source::{current, has_features};
+use quartermaster_core::projection::accounting::features::FeatureDays;
+use quartermaster_core::projection::source::{checked_out, has_features, listed_seats};
 use quartermaster_replica::needs_upgrade;
 
+use crate::native::handlers::accounting::period;
+use crate::native::handlers::accounting::renewal::feature::usage;
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, list, missing};
 use crate::native::schema;
@@ -67,36 +70,33 @@ fn page<T: serde::Serialize + Clone + Send + Sync + 'static>(call: &Call, rows: 
     })
 }
 
-/// Lists features, the fullest first.
+/// Lists features, the fullest first. With a period, lists them by name, and adds their use in that period.
 pub(in crate::native) fn features(call: &Call) -> Result {
     let state = &call.view().state;
     let search = list::search(call);
+    let only_source = call.head.param("source").filter(|name| !name.is_empty());
+    let days = period::selected(call)?.map(|period| FeatureDays::new(state, period, only_source));
+
     let mut rows = Vec::new();
     for Feature { source_name, source, meter, seat_type } in selected(call, state)? {
         if ![&meter.name, source_name].into_iter().chain(seat_type).any(|text| search.is_in(text)) {
             continue;
         }
 
-        // If the last reading lacks the feature, its server may be down, so its use is shown as unknown.
-        let read_at = source.series.get(&meter.name).map(|series| series.at);
-        let used = if read_at == source.read { current(source, meter, state.now) } else { None };
-        let seats_in = |holding| {
-            let holders =
-                holders_of(&source.survey.holders, &meter.name).filter(|(holder, _)| holder.holding == holding);
-            let is_known = used.is_some() && source.survey.values.contains_key(&meter.name);
-            is_known.then(|| holders.map(|(_, seats)| seats).fold(0, u64::saturating_add))
-        };
-
         rows.push(schema::SourceFeature {
             source: source_name.to_string(),
             feature: meter.name.to_string(),
             issued: meter.limit,
-            used,
-            reserved: seats_in(Holding::Reserved),
-            queued: seats_in(Holding::Queued),
+            used: checked_out(source, meter, state.now),
+            reserved: listed_seats(source, meter, Holding::Reserved, state.now),
+            queued: listed_seats(source, meter, Holding::Queued, state.now),
             seat_type: seat_type.map(ToString::to_string),
-            read_at: read_at.map(Into::into),
+            read_at: source.series.get(&meter.name).map(|series| series.at.into()),
+            usage: days.as_ref().map(|days| usage(state, days, (source_name, source), &meter.name)),
         });
+    }
+    if days.is_some() {
+        return page(call, rows);
     }
 
     // Sort by the share that is taken, in parts per million. A feature without a limit counts as empty.

@@ -25,9 +25,10 @@ use quartermaster_core::domain::source::{Description, Meter, Reading, Source, So
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::Records;
+use quartermaster_core::projection::accounting::features::FeatureDays;
 use quartermaster_core::projection::select::fullness;
 use quartermaster_core::projection::source::sharing::{LicenseCopy, copies};
-use quartermaster_core::projection::source::{current, expiries, meter_named, state_of};
+use quartermaster_core::projection::source::{current, expiries, state_of};
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
 
@@ -188,13 +189,15 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     let to = to.unwrap_or(Day(u32::MAX));
     let wanted = from..=to;
     let records = Records::new(state, Days { from, to });
+    let features = FeatureDays::new(state, Days { from, to }, Some(call.path_param(0)));
 
     let mut rows = Vec::new();
     for (name, series) in &source.series {
         if call.head.param("meter").is_some_and(|meter| !meter.is_empty() && meter != name) {
             continue;
         }
-        let unit = meter_named(source, name).map_or("", |meter| &meter.unit);
+        let unit = source.description.meter(name).map_or("", |meter| &meter.unit);
+        let history = features.of(call.path_param(0), name);
         rows.extend(series.days.iter().filter(|one| wanted.contains(&one.day)).map(|one| schema::SourceDay {
             day: one.day.into(),
             meter: name.to_string(),
@@ -203,6 +206,7 @@ pub(in crate::native) fn days(call: &Call) -> Result {
             state: Some(records.state(state, one.day, |record| record.watched.contains(call.path_param(0)))),
             used: one.used,
             limit: one.limit,
+            demand: history.highest_demand(one.day).map(|demand| demand.max(one.used)),
             estimated: source.verdict.estimated.contains(name),
         }));
     }
@@ -246,7 +250,7 @@ fn watched_license(copies: &[LicenseCopy<'_>], now: Moment) -> schema::WatchedLi
 
     for (name, source, copy) in copies {
         let is_valid = (copy.starts..copy.expires).contains(&now);
-        let meter = if is_valid { meter_named(source, &copy.meter) } else { None };
+        let meter = if is_valid { source.description.meter(&copy.meter) } else { None };
         let used = meter.and_then(|meter| current(source, meter, now));
         total.sources.push(name.to_string());
         total.used = total.used.zip(used).map(|(sum, used)| sum.saturating_add(used));

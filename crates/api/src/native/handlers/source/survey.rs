@@ -43,6 +43,7 @@ pub(in crate::native) async fn submit(
         counted: reading.values.iter().map(|(name, _)| name).collect(),
         bound: state.seats.bindings.of_source(&source).map(|(_, bound)| &bound.binding.feature).collect(),
         has_all_dates: !details.partial && !details.lacks_dates,
+        is_complete: details.complete && !details.partial,
     };
     let (merged, omitted) = observed.merged_with(&stored, state.now);
 

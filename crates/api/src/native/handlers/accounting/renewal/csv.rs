@@ -1,11 +1,11 @@
 //! Writes the response of `GET /renewals` as CSV.
 //!
-//! One file has rows for expiring licenses, stacks and seat types. The `kind` column tells them apart, and each kind
+//! One file has rows for expiring licenses, stacks, and seat types or a feature. The `kind` column tells them apart, and each kind
 //! fills only its own columns.
 
 use super::super::missing_data;
 use super::super::sheet::{self, Cell, Sheet, maybe, percent, text, value};
-use crate::native::schema::{ExpiringLicense, Percentiles, PeriodCoverage, Renewals, Verdict, hours_text};
+use crate::native::schema::{ExpiringLicense, Percentiles, PeriodCoverage, Renewals, SeatLevel, Verdict, hours_text};
 use crate::response::Response;
 
 const COLUMNS: &[&str] = &[
@@ -46,6 +46,9 @@ const COLUMNS: &[&str] = &[
     "denied_users",
     "missing_data",
     "accepted_by",
+    "seat_hours",
+    "hours_at_limit",
+    "last_used",
 ];
 
 pub(super) fn response(renewals: &Renewals) -> Response {
@@ -56,6 +59,7 @@ pub(super) fn response(renewals: &Renewals) -> Response {
     }
     stack_rows(&mut sheet, renewals);
     seat_rows(&mut sheet, renewals);
+    feature_rows(&mut sheet, renewals);
     sheet.into_response(&format!("renewals-{from}-to-{to}"))
 }
 
@@ -97,14 +101,37 @@ fn seat_rows(sheet: &mut Sheet, renewals: &Renewals) {
                 .concat(),
         );
 
-        for level in &seats.levels {
-            let cells = vec![
-                value("seats", level.seats),
-                value("hours", hours_text(level.ms)),
-                value("covered_percent", percent(level.covered_ppm)),
-            ];
-            sheet.row(&[head("seat_level"), cells].concat());
-        }
+        level_rows(sheet, &head("seat_level"), &seats.levels);
+    }
+}
+
+/// Writes a row for the chosen feature, followed by one for each demand.
+fn feature_rows(sheet: &mut Sheet, renewals: &Renewals) {
+    let Some(demand) = &renewals.feature else { return };
+    let head = |kind| {
+        [row_head(renewals.seat_coverage.as_ref(), kind, &demand.feature), vec![text("source", &demand.source)]]
+            .concat()
+    };
+    let cells = vec![
+        maybe("licensed", demand.issued),
+        maybe("peak", demand.usage.peak),
+        maybe("p99", demand.usage.p99),
+        maybe("seat_hours", demand.usage.held_ms.map(hours_text)),
+        maybe("hours_at_limit", demand.usage.full_ms.map(hours_text)),
+        maybe("last_used", demand.usage.last_used),
+    ];
+    sheet.row(&[head("feature"), cells, verdict(Some(&demand.verdict))].concat());
+    level_rows(sheet, &head("seat_level"), &demand.levels);
+}
+
+fn level_rows(sheet: &mut Sheet, head: &[Cell], levels: &[SeatLevel]) {
+    for level in levels {
+        let cells = [
+            value("seats", level.seats),
+            value("hours", hours_text(level.ms)),
+            value("covered_percent", percent(level.covered_ppm)),
+        ];
+        sheet.row(&[head, &cells].concat());
     }
 }
 

@@ -185,7 +185,7 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
         let losses = lost.map(|&(name, source, copy)| {
             let loss = source_loss(past, name, source, copy, &by_meter[name][&copy.meter]);
             let is_shared = copies.len() > 1;
-            let verdict = verdict::of_meter(past, (name, source, copy), loss.after, is_shared);
+            let verdict = verdict::of_meter(past, (name, source), (&copy.meter, &copy.unit), loss.after, is_shared);
             ExpiryLoss { verdict: Some(verdict), ..loss }
         });
         let losses: Vec<_> = losses.collect();

@@ -4,6 +4,7 @@
 //! milliseconds for which exactly that many were in use.
 
 mod csv;
+pub(in crate::native) mod feature;
 pub(in crate::native) mod licenses;
 
 use std::collections::BTreeSet;
@@ -38,25 +39,45 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     if within_days > MAX_WITHIN_DAYS {
         return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
     }
+    let feature = feature::requested(call)?;
 
     let past = PastDemand::new(state, &call.view().usage, period);
-    let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
-    let entries: Vec<_> = entries::in_period(state, period).collect();
-    let mut gaps = CoverageNotes::new(state, period);
-    let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
     let mut renewals = Renewals {
         within_days,
         from: period.from.into(),
         to: period.to.into(),
-        volume_coverage: (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from, &entries, |_pool| true)),
-        seat_coverage: (!types.is_empty()).then(|| gaps.of_seats(&past.seat_time, Unit::Seats)),
-        notes: gaps.notes,
-        contracts: licenses::contracts(&past, &licenses),
-        licenses,
-        seat_types: types.iter().map(|name| seat_demand(&past, name, &past.levels(name))).collect(),
-        stacks: past.stacks.iter().map(|(id, days)| volume_demand(&past, id, days)).collect(),
+        volume_coverage: None,
+        seat_coverage: None,
+        notes: Vec::new(),
+        licenses: licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000)),
+        contracts: Vec::new(),
+        seat_types: Vec::new(),
+        stacks: Vec::new(),
         missing_data: Vec::new(),
+        feature: None,
     };
+    match feature {
+        Some((source, feature)) => feature::add(&mut renewals, &past, source, feature)?,
+        None => add_all(&mut renewals, &past),
+    }
+
+    renewals.notes.extend(observed_period_note(state, period));
+    Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
+}
+
+/// Adds the contracts, and the demand for all stacks and seat types.
+fn add_all(renewals: &mut Renewals, past: &PastDemand<'_>) {
+    let PastDemand { state, period, .. } = *past;
+    let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
+    renewals.contracts = licenses::contracts(past, &renewals.licenses);
+    renewals.seat_types = types.iter().map(|name| seat_demand(past, name, &past.levels(name))).collect();
+    renewals.stacks = past.stacks.iter().map(|(id, days)| volume_demand(past, id, days)).collect();
+
+    let entries: Vec<_> = entries::in_period(state, period).collect();
+    let mut gaps = CoverageNotes::new(state, period);
+    renewals.volume_coverage = (!past.stacks.is_empty()).then(|| gaps.of_volume(period.from, &entries, |_pool| true));
+    renewals.seat_coverage = (!types.is_empty()).then(|| gaps.of_seats(&past.seat_time, Unit::Seats, &[]));
+    renewals.notes = gaps.notes;
     renewals.missing_data = missing_data::list(state, &past.missing_data, &mut renewals.notes);
 
     if !past.stacks.is_empty() {
@@ -70,8 +91,6 @@ pub(in crate::native) fn get(call: &Call) -> Result {
             .notes
             .push("The volume includes corrections of slaves. True-up reports show it as reported.".to_owned());
     }
-    renewals.notes.extend(observed_period_note(state, period));
-    Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
 }
 
 /// Returns a note if the default period begins before the cluster's observations do. The verdict "enough" requires data

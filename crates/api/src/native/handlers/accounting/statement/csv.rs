@@ -42,6 +42,7 @@ const COLUMNS: &[&str] = &[
     "overlap_bytes",
     "slave",
     "deleted",
+    "source",
 ];
 
 pub(super) fn response(statement: &Statement) -> Response {
@@ -187,6 +188,7 @@ fn seat_rows(sheet: &mut Sheet, statement: &Statement) {
             let charge = charge(kind, holder.name.as_deref().unwrap_or(unnamed), holder.share_ppm, holder.cost_cents);
             let details = [
                 text("type", &seats.product),
+                text("source", statement.source.as_deref().unwrap_or_default()),
                 value("seat_hours", hours_text(holder.held_ms)),
                 maybe("worker_hours", holder.worker_ms.map(hours_text)),
             ];

@@ -1,8 +1,9 @@
 //! `GET /statement`: who used how much in a period, and what each of them pays.
 //!
 //! A statement has two parts: volume by pool or by index, and seat time by user and group. `stack` or `by=index`
-//! selects only the first, and `type` only the second. The cost is split by seat time if `type` is given, and otherwise
-//! by volume.
+//! selects only the first, and `type` only the second. With `source` and `feature`, the second part is about a feature
+//! of another license server instead. The cost is split by seat time if a type or a feature is given, and otherwise by
+//! volume.
 //!
 //! An *overlap* is usage that an agent may have counted twice after losing its state.
 
@@ -17,11 +18,11 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::settlement::Days;
+use quartermaster_core::domain::accounting::shares::split;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::projection::accounting::statement::split;
 
 use super::period::{self, CoverageNotes, bad};
-use super::sheet;
+use super::{renewal, sheet};
 use crate::native::handlers::{Call, Result};
 use crate::native::schema::{Cents, PeriodPreset, Statement, WHOLE_PPM};
 use crate::response::Response;
@@ -33,6 +34,8 @@ struct Query<'a> {
     cost: Option<u64>,
     stack: Option<&'a str>,
     seat_type: Option<&'a str>,
+    /// A source, and one of its features.
+    feature: Option<(&'a str, &'a str)>,
     /// `index` or `workers`.
     by: Option<&'a str>,
     /// The user groups that pay for seats. If this is empty, all groups do.
@@ -52,6 +55,7 @@ impl Query<'_> {
             cost: cost.map_err(|error| bad("cost", error.to_string()))?.map(|cost| cost.0),
             stack: call.head.param("stack"),
             seat_type: call.head.param("type"),
+            feature: renewal::feature::requested(call)?,
             by: call.head.param("by"),
             paying_groups: all("group"),
             shared_pools: all("shared"),
@@ -60,10 +64,13 @@ impl Query<'_> {
         // The route also admits the owners of pools, who lack the `view` permission. These parameters would show them
         // more than their own pools.
         let has_lists = !query.paying_groups.is_empty() || !query.shared_pools.is_empty();
-        if query.seat_type.is_some() || query.by.is_some() || has_lists {
+        if query.is_only_seats() || query.by.is_some() || has_lists {
             call.caller().must(Right::View)?;
         }
 
+        if query.feature.is_some() && query.stack.or(query.seat_type).or(query.by).is_some() {
+            return Err(bad("feature", "cannot be combined with `stack`, `type` or `by`"));
+        }
         match (query.by, query.stack, query.seat_type) {
             (_, Some(_), Some(_)) => return Err(bad("type", "cannot be combined with `stack`")),
             (None, ..) | (Some("index"), None, None) | (Some("workers"), _, Some(_)) => {}
@@ -74,10 +81,14 @@ impl Query<'_> {
         if !query.paying_groups.is_empty() && !query.has_seats() {
             return Err(bad("group", "groups pay only for seats"));
         }
-        if !query.shared_pools.is_empty() && (query.cost.is_none() || query.seat_type.is_some() || query.by.is_some()) {
+        if !query.shared_pools.is_empty() && (query.cost.is_none() || query.is_only_seats() || query.by.is_some()) {
             return Err(bad("shared", "requires a cost that is split by pool"));
         }
         Ok(query)
+    }
+
+    fn is_only_seats(&self) -> bool {
+        self.seat_type.is_some() || self.feature.is_some()
     }
 
     fn has_seats(&self) -> bool {
@@ -114,16 +125,20 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         shared_pools: query.shared_pools.iter().map(Name::to_string).collect(),
         stack: query.stack.map(str::to_owned),
         seat_type: query.seat_type.map(str::to_owned),
+        source: query.feature.map(|(source, _)| source.to_owned()),
+        feature: query.feature.map(|(_, feature)| feature.to_owned()),
         owned_only: !call.caller().may(Right::View),
         cluster_id: Some(state.cluster_id.to_string()),
         restored_from: state.ancestors.iter().map(|ancestor| ancestor.cluster_id.to_string()).collect(),
     };
 
     let mut gaps = CoverageNotes::new(state, query.period);
-    if query.has_seats() && call.caller().may(Right::View) {
+    if let Some(feature) = query.feature {
+        seats::add_feature(&mut statement, state, &query, feature, &mut gaps)?;
+    } else if query.has_seats() && call.caller().may(Right::View) {
         seats::add(&mut statement, state, &query, &mut gaps)?;
     }
-    if query.seat_type.is_none() {
+    if !query.is_only_seats() {
         volume::add(&mut statement, call, &query, &mut gaps)?;
     }
 

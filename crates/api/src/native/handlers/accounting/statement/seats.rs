@@ -3,17 +3,18 @@
 //! For example, a seat with 4 workers that is held for 2 hours gives 2 seat hours and 8 worker hours.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::accounting::features::{FeatureDays, OutsideDays};
 use quartermaster_core::projection::accounting::statement::SeatDays;
 use quartermaster_types::quantity::counted;
 
-use super::{CoverageNotes, Query, Result, shares};
+use super::{CoverageNotes, Query, Result, bad, renewal, shares};
 use crate::native::handlers::missing;
-use crate::native::schema::{Statement, StatementHolder, StatementSeatType};
+use crate::native::schema::{Date, Statement, StatementHolder, StatementSeatType, days_text};
 
 /// The milliseconds of each user or group. `None` stands for all other users, or for those without a group.
 type HolderTimes = Vec<(Option<Name>, u64)>;
@@ -23,6 +24,7 @@ type HolderTimes = Vec<(Option<Name>, u64)>;
 struct HeldTime {
     seat_ms: u64,
     worker_ms: u64,
+    is_outside: bool,
 }
 
 pub(super) fn add(
@@ -40,36 +42,37 @@ pub(super) fn add(
         return query.seat_type.map_or(Ok(()), |name| Err(missing("seat type", name)));
     }
 
-    let unit = if query.by == Some("workers") { Unit::Workers } else { Unit::Seats };
-    let worker_time = (unit == Unit::Workers).then(|| SeatDays::new(state, query.period, unit));
-    statement.seat_coverage = Some(gaps.of_seats(worker_time.as_ref().unwrap_or(&seat_time), unit));
-
     // Unless a seat type is selected, the cost is split by volume instead.
     let cost = query.seat_type.and(query.cost);
+    let unit = if query.by == Some("workers") { Unit::Workers } else { Unit::Seats };
+    let worker_time = (unit == Unit::Workers).then(|| SeatDays::new(state, query.period, unit));
+
+    let outside_days = OutsideDays::new(state, query.period);
+    let mut unknown_days = BTreeSet::new();
     for name in &types {
-        let seats = seat_time.holders(name, &query.paying_groups);
-        let workers = worker_time.as_ref().map(|time| time.holders(name, &query.paying_groups));
-        let (users, groups) = workers.map(|workers| (workers.users, workers.groups)).unzip();
-        // A group that only grants a role looks like a team, so only the request can say which of a user's groups pay.
-        let is_ambiguous = cost.is_some() && query.paying_groups.is_empty() && seat_time.has_shared_holders(name);
-        if is_ambiguous {
-            let note =
-                "The cost was not split among the groups, because a user is in several. Name the groups that pay.";
-            statement.notes.push(note.to_owned());
+        let outside = outside_days.of(state, &seat_time, name);
+        if outside.is_some() && cost.is_some() && unit == Unit::Workers {
+            let problem = "the cost of a bound type cannot be split by workers, because use outside the queue has none";
+            return Err(bad("by", problem));
         }
-        statement.seat_types.push(StatementSeatType {
-            product: name.to_string(),
-            held_ms: seats.users.iter().map(|(_, ms)| *ms).fold(0, u64::saturating_add),
-            users: rows(seats.users, users, cost),
-            groups: rows(seats.groups, groups, cost.filter(|_| !is_ambiguous)),
-            expired_sessions: seat_time.expired_bound_sessions(state, name),
-        });
+
+        let outside = outside.filter(|_| unit == Unit::Seats).unwrap_or_default();
+        let unknown: Vec<Date> = outside.unknown_days.into_iter().map(Date::from).collect();
+        if !unknown.is_empty() {
+            let days = days_text(&unknown);
+            statement.notes.push(format!("The use of {name} outside the queue is unknown or incomplete for {days}."));
+        }
+        unknown_days.extend(unknown);
+
+        let times = Times { seats: &seat_time, workers: worker_time.as_ref(), outside_ms: outside.ms };
+        let part = times.divide(name, cost, query, &mut statement.notes);
+        let expired_sessions = seat_time.expired_bound_sessions(state, name);
+        statement.seat_types.push(StatementSeatType { expired_sessions, ..part });
     }
 
-    if types.iter().any(|name| state.seats.bindings.is_external(name)) {
-        let note = "Bound seat types show only the jobs of the queue, and not others who use the same license server.";
-        statement.notes.push(note.to_owned());
-    }
+    let measured = worker_time.as_ref().unwrap_or(&seat_time);
+    statement.seat_coverage = Some(gaps.of_seats(measured, unit, &Vec::from_iter(unknown_days)));
+
     let expired: u64 = statement.seat_types.iter().filter_map(|seats| seats.expired_sessions).sum();
     if expired > 0 {
         statement.notes.push(format!(
@@ -78,12 +81,84 @@ pub(super) fn add(
             counted(expired, "session")
         ));
     }
-    // There is a cost only if one seat type was selected, so the first type is the only one.
-    if cost.is_some() && statement.seat_types[0].users.iter().all(|user| user.cost_cents.is_none()) {
-        let noun = if unit == Unit::Workers { "worker" } else { "seat" };
-        statement.notes.push(format!("The cost was not split, because no {noun} of this type was held."));
-    }
     Ok(())
+}
+
+/// Adds a feature of a source in the place of a seat type.
+pub(super) fn add_feature(
+    statement: &mut Statement,
+    state: &State,
+    query: &Query<'_>,
+    (source, feature): (&str, &str),
+    gaps: &mut CoverageNotes<'_>,
+) -> Result<()> {
+    // Seat time outlasts its feature and its source, so they only have to exist if there is none.
+    let days = FeatureDays::new(state, query.period, Some(source));
+    let history = days.of(source, feature);
+    if history.days().is_empty() {
+        renewal::feature::find(state, source, feature)?;
+    }
+
+    let name = Name::from(feature);
+    let seat_time = history.as_seats(&name);
+    check_groups(state, query, &seat_time)?;
+    statement.seat_coverage = Some(gaps.of_feature(&history));
+
+    let times = Times { seats: &seat_time, workers: None, outside_ms: None };
+    let mut part = times.divide(&name, query.cost, query, &mut statement.notes);
+    if let Some(day) = history.last_day_without_names() {
+        part.lacks_names = true;
+        part.users.iter_mut().for_each(|user| user.cost_cents = None);
+        statement.notes.push(format!(
+            "The names of users up to {day} are no longer kept, so a cost can only be split among the groups."
+        ));
+    } else if matches!(&part.users[..], [only] if only.name.is_none()) {
+        statement.notes.push("No user is known. The agent sends names only with `user_names = true`.".to_owned());
+    }
+    statement.seat_types.push(part);
+    Ok(())
+}
+
+/// The times by which a cost can be split.
+struct Times<'a> {
+    seats: &'a SeatDays,
+    /// If this is given, it decides the shares instead of the seat time.
+    workers: Option<&'a SeatDays>,
+    /// The seat time of a bound type's feature that no job has held.
+    outside_ms: Option<u64>,
+}
+
+impl Times<'_> {
+    /// Returns the users and groups of one type, with their parts of the cost.
+    fn divide(&self, name: &Name, cost: Option<u64>, query: &Query<'_>, notes: &mut Vec<String>) -> StatementSeatType {
+        let seats = self.seats.holders(name, &query.paying_groups);
+        let workers = self.workers.map(|time| time.holders(name, &query.paying_groups));
+        let (users, groups) = workers.map(|workers| (workers.users, workers.groups)).unzip();
+
+        // A group that only grants a role looks like a team, so only the request can say which of a user's groups pay.
+        let is_ambiguous = cost.is_some() && query.paying_groups.is_empty() && self.seats.has_shared_holders(name);
+        if is_ambiguous {
+            let note =
+                "The cost was not split among the groups, because a user is in several. Name the groups that pay.";
+            notes.push(note.to_owned());
+        }
+
+        let users = rows(seats.users, users, self.outside_ms, cost);
+        if cost.is_some() && users.iter().all(|user| user.cost_cents.is_none()) {
+            let noun = if self.workers.is_some() { "worker" } else { "seat" };
+            let subject = if query.feature.is_some() { "feature" } else { "type" };
+            notes.push(format!("The cost was not split, because no {noun} of this {subject} was held."));
+        }
+
+        StatementSeatType {
+            product: name.to_string(),
+            held_ms: users.iter().map(|user| user.held_ms).fold(0, u64::saturating_add),
+            users,
+            groups: rows(seats.groups, groups, self.outside_ms, cost.filter(|_| !is_ambiguous)),
+            expired_sessions: None,
+            lacks_names: false,
+        }
+    }
 }
 
 /// Rejects a misspelled group, whose share would otherwise go to `(no group)`.
@@ -104,7 +179,12 @@ fn check_groups(state: &State, query: &Query<'_>, seat_time: &SeatDays) -> Resul
 }
 
 /// Splits the cost by worker time if that is given, and by seat time otherwise.
-fn rows(seats: HolderTimes, workers: Option<HolderTimes>, cost: Option<u64>) -> Vec<StatementHolder> {
+fn rows(
+    seats: HolderTimes,
+    workers: Option<HolderTimes>,
+    outside_ms: Option<u64>,
+    cost: Option<u64>,
+) -> Vec<StatementHolder> {
     let is_by_workers = workers.is_some();
     let mut times: BTreeMap<Option<Name>, HeldTime> = BTreeMap::new();
     for (name, ms) in seats {
@@ -116,6 +196,10 @@ fn rows(seats: HolderTimes, workers: Option<HolderTimes>, cost: Option<u64>) -> 
 
     let weight = |(_, time): &(Option<Name>, HeldTime)| if is_by_workers { time.worker_ms } else { time.seat_ms };
     let mut times: Vec<_> = times.into_iter().collect();
+    times.extend(
+        outside_ms
+            .map(|seat_ms| (Some(Statement::OUTSIDE.into()), HeldTime { seat_ms, worker_ms: 0, is_outside: true })),
+    );
     times.sort_by_key(|row| Reverse(weight(row)));
 
     let shares = shares(&times.iter().map(weight).collect::<Vec<_>>(), cost);
@@ -125,6 +209,7 @@ fn rows(seats: HolderTimes, workers: Option<HolderTimes>, cost: Option<u64>) -> 
         share_ppm,
         cost_cents,
         worker_ms: is_by_workers.then_some(time.worker_ms),
+        outside: time.is_outside,
     });
     rows.collect()
 }
