@@ -16,7 +16,7 @@ use quartermaster_presentation::csv::{BOM, quoted};
 use quartermaster_types::quantity::human;
 use serde_json::json;
 
-use super::statement::title;
+use super::statement::{seats_heading, title};
 use crate::print::{Kind, format_cell, grid, plain};
 use crate::{Context, Failure};
 
@@ -62,7 +62,7 @@ fn tables(changes: &Changes) -> String {
     let is_same_list = |one: &ChangedRow, next: &ChangedRow| {
         (&one.subject.seat_type, one.subject.kind) == (&next.subject.seat_type, next.subject.kind)
     };
-    sections.extend(changes.rows.chunk_by(is_same_list).map(table));
+    sections.extend(changes.rows.chunk_by(is_same_list).map(|rows| table(&changes.statement, rows)));
 
     let mut figures = changes.rows.iter().flat_map(|row| [row.bytes, row.ms, row.cost_cents]).flatten();
     if figures.all(|change| change.difference == 0) {
@@ -72,7 +72,7 @@ fn tables(changes: &Changes) -> String {
 }
 
 /// Formats rows of one kind.
-fn table(rows: &[ChangedRow]) -> String {
+fn table(statement: &Statement, rows: &[ChangedRow]) -> String {
     let first = &rows[0].subject;
     let (kind, is_pool) = (first.kind.to_uppercase(), first.kind == "pool");
     let has_cost = rows.iter().any(|row| row.cost_cents.is_some());
@@ -96,7 +96,7 @@ fn table(rows: &[ChangedRow]) -> String {
         cells
     });
 
-    let seat_type = first.seat_type.as_deref().map(|name| format!("Seat type {}\n", plain(name)));
+    let seat_type = first.seat_type.as_deref().map(|name| seats_heading(statement, name) + "\n");
     seat_type.unwrap_or_default() + &grid(&heads, cells.collect(), &Vec::from_iter(first_figure..heads.len()))
 }
 

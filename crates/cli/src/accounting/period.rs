@@ -1,4 +1,4 @@
-//! The options that select a period, and the output that `statement` and `renewals` share.
+//! The options that select a period or a feature, and the output that `statement` and `renewals` share.
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
@@ -19,6 +19,23 @@ pub(crate) struct PeriodOptions {
     /// Last license day [default: today]
     #[arg(long, value_name = "DATE", value_parser = parse_date)]
     pub(crate) to: Option<Date>,
+}
+
+/// The options that select a feature of another license server.
+#[derive(Debug, Args)]
+pub(super) struct FeatureOptions {
+    /// Source that has the feature
+    #[arg(long, value_name = "NAME", requires = "feature")]
+    pub(super) source: Option<String>,
+    /// Only show this feature of a FlexNet, RLM or similar server
+    #[arg(long, value_name = "NAME", requires = "source")]
+    pub(super) feature: Option<String>,
+}
+
+impl FeatureOptions {
+    pub(super) fn add_to(&self, request: Request) -> Request {
+        request.maybe("source", self.source.as_ref()).maybe("feature", self.feature.as_ref())
+    }
 }
 
 pub(crate) fn parse_date(text: &str) -> Result<Date, &'static str> {

@@ -8,12 +8,12 @@
 use clap::Args;
 use quartermaster_client::Request;
 use quartermaster_client::types::{
-    Acceptance, ExpiringContract, ExpiringLicense, PeriodPreset, Renewals, SeatDemand, Verdict, VolumeDemand,
-    hours_text, percent_text,
+    Acceptance, ExpiringContract, ExpiringLicense, FeatureDemand, FeatureUse, PeriodPreset, Renewals, SeatDemand,
+    SeatLevel, Verdict, VolumeDemand, hours_text, percent_text,
 };
-use quartermaster_types::quantity::{at_least, exact};
+use quartermaster_types::quantity::{at_least, counted, exact};
 
-use super::period::{self, PeriodOptions};
+use super::period::{self, FeatureOptions, PeriodOptions};
 use crate::print::{Kind, format_cell, grid, plain};
 use crate::{Context, Failure};
 
@@ -22,6 +22,7 @@ Examples:
   quartermaster renewals
   quartermaster renewals --within 365 --period last-90-days
   quartermaster renewals --period observed
+  quartermaster renewals --source eda --feature solver
   quartermaster renewals -o csv
 
 Usage is shown for the period last-365-days by default.";
@@ -34,6 +35,8 @@ pub(crate) struct RenewalsCommand {
     within: u32,
     #[command(flatten)]
     period: PeriodOptions,
+    #[command(flatten)]
+    feature: FeatureOptions,
 }
 
 fn parse_days(text: &str) -> Result<u32, &'static str> {
@@ -42,7 +45,7 @@ fn parse_days(text: &str) -> Result<u32, &'static str> {
 
 impl RenewalsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let request = Request::renewals(self.period.or(PeriodPreset::Last365Days)?, self.within);
+        let request = self.feature.add_to(Request::renewals(self.period.or(PeriodPreset::Last365Days)?, self.within));
         period::show(context, request, |renewals: &Renewals| &renewals.notes, tables).await
     }
 }
@@ -73,6 +76,7 @@ fn tables(renewals: &Renewals) -> Vec<String> {
         super::missing_data::table(&renewals.missing_data),
     ];
     sections.extend(renewals.seat_types.iter().map(seat_type_section));
+    sections.extend(renewals.feature.iter().map(feature_section));
     sections
 }
 
@@ -152,12 +156,28 @@ fn stack_row(stack: &VolumeDemand) -> Vec<String> {
     row
 }
 
-/// Formats the demand for one seat type. Each number of seats is shown with the time for which exactly that many were
-/// held, and the share of the time that so many seats would have covered.
+/// Formats each number of seats with the time for which exactly that many were needed, and the share of the time that so
+/// many seats would have covered.
+fn levels_table(head: &str, levels: &[SeatLevel]) -> String {
+    let row = |level: &SeatLevel| vec![level.seats.to_string(), hours_text(level.ms), percent_text(level.covered_ppm)];
+    grid(&[head, "HOURS", "COVERS"], levels.iter().map(row).collect(), &[0, 1, 2])
+}
+
+fn feature_section(demand: &FeatureDemand) -> String {
+    let seats = demand.issued.map_or_default(|issued| format!(", with {}", counted(issued, "seat")));
+    let mut lines =
+        verdict_line(&format!("Feature {} on {}{seats}", demand.feature, demand.source), Some(&demand.verdict));
+    if let FeatureUse { p99: Some(p99), full_ms: Some(full_ms), .. } = demand.usage {
+        let hours = hours_text(full_ms);
+        lines +=
+            &format!("For 99% of the time, the demand was at most {p99}. It was at the limit for {hours} hours.\n");
+    }
+    lines + &levels_table("DEMAND", &demand.levels)
+}
+
+/// Formats the demand for one seat type.
 fn seat_type_section(seats: &SeatDemand) -> String {
     let SeatDemand { text, true_denials, served, .. } = seats;
-    let levels = seats.levels.iter();
-    let rows = levels.map(|level| vec![level.seats.to_string(), hours_text(level.ms), percent_text(level.covered_ppm)]);
 
     let mut lines = verdict_line(&format!("Seat type {}", seats.product), seats.verdict.as_ref());
     // Add the cluster's summary, unless the verdict has already said the same.
@@ -172,7 +192,7 @@ fn seat_type_section(seats: &SeatDemand) -> String {
     format!(
         "{lines}True denials: {true_denials}{users}. Served from the queue: {served}, after waiting {} hours in total.\n{}",
         hours_text(seats.waited_ms),
-        grid(&["SEATS HELD", "HOURS", "COVERS"], rows.collect(), &[0, 1, 2]),
+        levels_table("SEATS HELD", &seats.levels),
     )
 }
 

@@ -13,7 +13,7 @@ use quartermaster_client::{Period, Request, StatementScope};
 use quartermaster_types::quantity::human;
 
 use super::adjustment::with_reported;
-use super::period::{self, PeriodOptions};
+use super::period::{self, FeatureOptions, PeriodOptions};
 use super::{changes, missing_data};
 use crate::print::{Kind, format_cell, grid, plain};
 use crate::{Context, Failure};
@@ -24,6 +24,7 @@ Examples:
   quartermaster statement --period last-quarter --cost 36000
   quartermaster statement --type review --cost 1200.50
   quartermaster statement --type review --by workers --group aero --group hull --cost 1600
+  quartermaster statement --source eda --feature solver --cost 9000
   quartermaster statement --cost 12000 --shared platform
   quartermaster statement --by index --cost 12000
   quartermaster statement --from 2026-11-01 --to 2026-11-15 -o csv
@@ -36,23 +37,25 @@ The default period is last-month.";
 pub(crate) struct StatementCommand {
     #[command(flatten)]
     period: PeriodOptions,
-    /// Total cost to split among the pools by volume, or with --type among the users and groups by seat time
+    /// Total cost to split among the pools by volume, or with --type or --feature among the users and groups by seat time
     #[arg(long, value_name = "AMOUNT")]
     cost: Option<Cents>,
     /// Only show the pools of this stack
-    #[arg(long)]
+    #[arg(long, conflicts_with = "feature")]
     stack: Option<String>,
     /// Only show this seat type
-    #[arg(long = "type", value_name = "TYPE", conflicts_with = "stack")]
+    #[arg(long = "type", value_name = "TYPE", conflicts_with_all = ["stack", "feature"])]
     seat_type: Option<String>,
+    #[command(flatten)]
+    feature: FeatureOptions,
     /// Split volume by index instead of by pool, or with --type by worker time instead of seat time
-    #[arg(long, value_parser = ["index", "workers"])]
+    #[arg(long, value_parser = ["index", "workers"], conflicts_with = "feature")]
     by: Option<String>,
     /// User group that pays for its members' seats; can be repeated [default: all groups, unless a user is in several]
     #[arg(long, value_name = "GROUP")]
     group: Vec<String>,
     /// Pool whose part of the cost the other pools pay, by their volume; can be repeated
-    #[arg(long, value_name = "POOL", conflicts_with_all = ["seat_type", "by"])]
+    #[arg(long, value_name = "POOL", conflicts_with_all = ["seat_type", "feature", "by"])]
     shared: Vec<String>,
     /// Show what has changed since this statement was saved with -o json; the file gives the days, the cost and the options
     #[arg(long, value_name = "FILE", conflicts_with = "period")]
@@ -72,7 +75,7 @@ impl StatementCommand {
     }
 
     fn request(&self, period: Period) -> Request {
-        let request = Request::statement(period, &StatementScope::All, self.cost);
+        let request = self.feature.add_to(Request::statement(period, &StatementScope::All, self.cost));
         let request = request.maybe("stack", self.stack.as_ref()).maybe("type", self.seat_type.as_ref());
         let lists =
             self.group.iter().map(|group| ("group", group)).chain(self.shared.iter().map(|pool| ("shared", pool)));
@@ -94,12 +97,15 @@ impl StatementCommand {
         check("--to", self.period.to.as_ref(), Some(&saved.to))?;
         check("--cost", self.cost.as_ref(), cost.as_ref())?;
         check("--by", self.by.as_ref(), saved.by.as_ref())?;
+        check("--source", self.feature.source.as_ref(), saved.source.as_ref())?;
+        check("--feature", self.feature.feature.as_ref(), saved.feature.as_ref())?;
         for (option, given, saved) in
             [("--group", &self.group, &saved.paying_groups), ("--shared", &self.shared, &saved.shared_pools)]
         {
             given.iter().try_for_each(|name| check(option, Some(name), saved.iter().find(|other| *other == name)))?;
         }
         (self.cost, self.by) = (cost, saved.by.clone());
+        self.feature = FeatureOptions { source: saved.source.clone(), feature: saved.feature.clone() };
         (self.group, self.shared) = (saved.paying_groups.clone(), saved.shared_pools.clone());
 
         // A file of version 0.13 lacks these two options, along with the cluster's id.
@@ -117,6 +123,14 @@ pub(super) fn title(subject: &str, statement: &Statement) -> String {
     let mut title = format!("{subject} for {} to {}: {}\n", statement.from, statement.to, statement.finality());
     title.extend(statement.not_final_because.iter().map(|reason| format!("  {}\n", plain(reason))));
     title
+}
+
+/// Returns the heading of a seat type, or of the statement's feature.
+pub(super) fn seats_heading(statement: &Statement, name: &str) -> String {
+    match &statement.source {
+        Some(source) => plain(&format!("Feature {name} on {source}")),
+        None => plain(&format!("Seat type {name}")),
+    }
 }
 
 /// Returns the sections of the output. Empty ones are not printed.
@@ -137,7 +151,7 @@ fn tables(statement: &Statement) -> Vec<String> {
     sections.push(missing_data::accepted(&statement.accepted_losses));
 
     for seats in &statement.seat_types {
-        let title = format!("Seat type {}: {}\n", plain(&seats.product), seats.summary());
+        let title = format!("{}: {}\n", seats_heading(statement, &seats.product), seats.summary());
         sections.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
         sections.push(holders("USER", Statement::OTHER_USERS, &seats.users));
     }

@@ -3,9 +3,12 @@
 use clap::Args;
 use quartermaster_agent::CheckedSource;
 use quartermaster_client::Request;
+use quartermaster_client::types::hours_text;
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
+use serde_json::json;
 
+use crate::accounting::period::PeriodOptions;
 use crate::print::{Field, Kind, grid, plain};
 use crate::{Context, Failure};
 
@@ -17,6 +20,18 @@ const FEATURES: [Field; 7] = [
     ("RESERVED", pointer!(SourceFeature.reserved), Kind::Plain),
     ("QUEUED", pointer!(SourceFeature.queued), Kind::Plain),
     ("SEAT TYPE", "/type", Kind::Plain),
+];
+
+const RENEWAL_SHEET: [Field; 9] = [
+    ("FEATURE", pointer!(SourceFeature.feature), Kind::Plain),
+    ("SOURCE", pointer!(SourceFeature.source), Kind::Plain),
+    ("ISSUED", pointer!(SourceFeature.issued), Kind::Plain),
+    ("PEAK", "/usage/peak", Kind::Plain),
+    ("P99", "/usage/p99", Kind::Plain),
+    ("HOURS AT LIMIT", "/hours_at_limit", Kind::Plain),
+    ("SEAT-HOURS", "/seat_hours", Kind::Plain),
+    ("LAST USED", "/usage/last_used", Kind::Plain),
+    ("UNKNOWN DAYS", "/usage/unknown_days", Kind::Plain),
 ];
 
 const HOLDERS: [Field; 8] = [
@@ -42,12 +57,34 @@ pub(crate) struct Selection {
     search: Option<String>,
 }
 
-impl Selection {
-    pub(crate) async fn features(self, context: &Context) -> Result<(), Failure> {
-        let features = self.fetch(context, Request::source_features()).await?;
-        context.out.of(columns::SOURCE_FEATURES).if_empty("no features found").list(&features, &FEATURES)
-    }
+#[derive(Debug, Args)]
+pub(crate) struct Features {
+    #[command(flatten)]
+    selection: Selection,
+    #[command(flatten)]
+    period: PeriodOptions,
+}
 
+impl Features {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let mut features = self.selection.fetch(context, self.period.add_to(Request::source_features())).await?;
+        let out = context.out.if_empty("no features found");
+        if !self.period.has_start() {
+            return out.of(columns::SOURCE_FEATURES).list(&features, &FEATURES);
+        }
+
+        // People read the table and the CSV, so those show hours.
+        let rows = features["items"].as_array_mut().into_iter().flatten().filter(|_| !out.is_json());
+        for row in rows {
+            for (hours, ms) in [("hours_at_limit", "full_ms"), ("seat_hours", "held_ms")] {
+                row[hours] = json!(row["usage"][ms].as_u64().map(hours_text));
+            }
+        }
+        out.list(&features, &RENEWAL_SHEET)
+    }
+}
+
+impl Selection {
     pub(crate) async fn holders(self, context: &Context) -> Result<(), Failure> {
         let holders = self.fetch(context, Request::source_holders()).await?;
         context.out.of(columns::SOURCE_HOLDERS).if_empty("the last reading lists no holders").list(&holders, &HOLDERS)

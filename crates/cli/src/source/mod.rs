@@ -5,7 +5,7 @@ pub(super) mod feature;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use feature::{Selection, checked_holders};
+use feature::{Features, Selection, checked_holders};
 use quartermaster_agent::{self, AgentSettings};
 use quartermaster_client::Request;
 use quartermaster_client::types::{
@@ -44,8 +44,8 @@ pub(super) enum SourceCommand {
     },
     /// List the licenses of all sources, with their usage and expiry
     Licenses,
-    /// List the features of FlexNet, RLM and similar servers, the fullest first
-    Features(Selection),
+    /// List the features of FlexNet, RLM and similar servers, the fullest first, or with a period their use in it
+    Features(Features),
     /// List who holds, has reserved or is waiting for the seats of a feature
     Holders(Selection),
     /// Show a source's licenses, meters, warnings and messages
@@ -146,7 +146,7 @@ impl SourceCommand {
                     context.out.of(columns::SOURCE_LICENSES).list(&page.json, &LICENSES)
                 }
             }
-            SourceCommand::Features(selection) => selection.features(context).await,
+            SourceCommand::Features(features) => features.run(context).await,
             SourceCommand::Holders(selection) => selection.holders(context).await,
             SourceCommand::Show { name } => {
                 let source = Response::<Source>::to(Request::source(&name), &client()?).await?;
