@@ -1,15 +1,18 @@
 //! The features of FlexNet, RLM and similar sources, and who holds them.
 //!
-//! The pages show the last reading, which has a meter with the usage of each feature.
+//! The pages show the last reading, which has a meter with the usage of each feature. A feature's own page adds its
+//! demand and its users in a period.
 
-use quartermaster_types::api::{self as api, Holding, Source, SourceFeature, SourceHolder};
+use quartermaster_types::api::{
+    self as api, Holding, Renewals, Source, SourceFeature, SourceHolder, SourceState, Statement,
+};
 
-use super::sources;
+use super::{period, period_form, renewals, sources, statement};
 use crate::api::{Problem, Result};
 use crate::forms::ActionId;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Link, Page, Section, Tone};
+use crate::view::{Block, Cell, Link, Notice, Page, Section, Tone, hours, words};
 use crate::visit::Visit;
 
 const HEADS: [&str; 6] = ["Feature", "In use", "Reserved", "Queued", "Seat type", "Source"];
@@ -87,10 +90,54 @@ pub(super) async fn page(visit: &Visit) -> Result<Page> {
 
     // The tiles repeat the feature's row in the list, except for its name.
     let tiles = HEADS.into_iter().zip(row(visit, item)).skip(1).chain([("Read", visit.clock.relative(item.read_at))]);
-    Ok(Page::new("sources", &item.feature)
+    let tiles = Section::new("").blocks(outage(&source, item).map(Block::Notice)).block(Block::tiles(tiles));
+
+    let (from, to) = period::days(visit);
+    let of_period =
+        |url: Url| url.with("source", &item.source).with("feature", &item.feature).with("from", from).with("to", to);
+    let renewals: Renewals = visit.api.get(of_period(Url::api("renewals"))).await?;
+    let statement: Statement = visit.api.get(of_period(Url::api("statement"))).await?;
+    let bill = visit.page("statement").with("for", format!("feature:{}/{}", item.source, item.feature));
+
+    let page = Page::new("sources", &item.feature)
+        .links([Link::new("Statement", bill.with("from", from).with("to", to))])
         .actions(can_bind.then(|| Link::new("Bind a seat type", form)))
-        .section(Section::new("").block(Block::tiles(tiles)))
+        .section(tiles)
         .section(holders(visit, &item.source, &item.feature).await)
         .section(sources::history(visit, &item.source, meter).await?)
-        .section(sources::licenses(visit, source.licenses.iter().filter(|license| license.meter == item.feature))))
+        .section(demand(&renewals))
+        .section(sources::licenses(visit, source.licenses.iter().filter(|license| license.meter == item.feature)));
+    Ok(statement.seat_types.iter().flat_map(statement::seat_sections).fold(page, Page::section))
+}
+
+/// Says why the last reading is not current, if that is the case.
+fn outage(source: &Source, item: &SourceFeature) -> Option<Notice> {
+    let cause = match (source.state, source.problem) {
+        (SourceState::Silent, _) => "No agent reads this server.".to_owned(),
+        (_, Some(problem)) => format!("The server does not answer ({}).", words(problem.as_str()).to_lowercase()),
+        _ if item.used.is_none() => "The server's last answer has no count for this feature.".to_owned(),
+        _ => return None,
+    };
+    Some(Notice::new(Tone::Warning, &cause).more("Any holders below are those of the last successful reading."))
+}
+
+/// Shows the figures of the renewal sheet, and the time at each demand.
+fn demand(renewals: &Renewals) -> Option<Section> {
+    let demand = renewals.feature.as_ref()?;
+    let usage = &demand.usage;
+    let or_unknown = |cell: Option<Cell>| cell.unwrap_or_else(|| Cell::text("unknown"));
+    let in_hours = |ms: Option<u64>| or_unknown(ms.map(|ms| Cell::figure(hours(ms))));
+    let facts = [
+        ("Today's seats", renewals::verdict(Some(&demand.verdict))),
+        ("Most checked out", or_unknown(usage.peak.map(Cell::number))),
+        ("Demand for 99% of the time", or_unknown(usage.p99.map(Cell::number))),
+        ("Hours at the limit", in_hours(usage.full_ms)),
+        ("Seat-hours", in_hours(usage.held_ms)),
+        ("Last used", Cell::text(usage.last_used.map_or_else(|| "no use recorded".to_owned(), |day| day.to_string()))),
+    ];
+
+    let notes = period_form::notes(&renewals.notes, [&None, &None]);
+    let section = Section::new(&format!("Demand from {} to {}", renewals.from, renewals.to)).half();
+    let levels = renewals::levels("Demand", &demand.levels).or("No seat time was measured.");
+    Some(section.block(Block::facts(facts)).block(levels).blocks(notes.map(Block::Notice)))
 }

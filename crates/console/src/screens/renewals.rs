@@ -106,7 +106,7 @@ fn notes(renewals: &Renewals) -> Option<Block> {
     (!renewals.notes.is_empty()).then(|| Block::text(renewals.notes.join(" ")))
 }
 
-fn verdict(verdict: Option<&Verdict>) -> Cell {
+pub(super) fn verdict(verdict: Option<&Verdict>) -> Cell {
     let Some(verdict) = verdict else { return Cell::text("") };
     let tone = match verdict.result {
         Sufficiency::Enough => Tone::Good,
@@ -299,7 +299,7 @@ fn seats(seats: &SeatDemand, chart: Result<Block>) -> Section {
         .block(Block::facts(facts))
         .block(chart)
         .blocks((!repeats_verdict).then(|| Block::text(&seats.text)))
-        .block(levels(&seats.levels).or("No seat time was measured."))
+        .block(levels("Seats held", &seats.levels).or("No seat time was measured."))
 }
 
 fn waiters(served: u64) -> String {
@@ -310,11 +310,12 @@ fn waiters(served: u64) -> String {
     }
 }
 
-/// Shows for how long each number of seats was held. `levels` is sorted by that number.
+/// Shows for how long each number of seats was needed. `levels` is sorted by that number, whose column
+/// is called `head`.
 ///
 /// Neighboring numbers share a row if there are too many. For example, with a peak of 30 seats and at most 12 rows, the
 /// step is 3, and the rows are 0, 1–3, 4–6 and so on.
-fn levels(levels: &[SeatLevel]) -> Table {
+pub(super) fn levels(head: &str, levels: &[SeatLevel]) -> Table {
     let step = levels.last().map_or(1, |highest| highest.seats.div_ceil(MAX_LEVELS).max(1));
     let mut ranges: BTreeMap<u64, Vec<&SeatLevel>> = BTreeMap::new();
     for level in levels {
@@ -330,5 +331,5 @@ fn levels(levels: &[SeatLevel]) -> Table {
         let covers = Cell::bar(&percent_text(last.covered_ppm), last.covered_ppm);
         Some(vec![Cell::text(seats), Cell::figure(hours(ms)), covers])
     });
-    Table::new(&["Seats held", "Hours", "Covers"], rows)
+    Table::new(&[head, "Hours", "Covers"], rows)
 }

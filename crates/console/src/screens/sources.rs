@@ -178,7 +178,14 @@ pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) ->
     let (from, to) = period::days(visit);
     let days: api::Page<SourceDay> = visit.api.get(url.with("from", from).with("to", to)).await?;
 
-    let bar = |day: &SourceDay| Bar::for_day(day.day, vec![day.used], day.limit);
+    // A feature's demand beyond its checkouts gets a second series.
+    let has_demand = days.items.iter().any(|day| day.demand > Some(day.used));
+    let series: &[&str] = if has_demand { &["Checked out", "Reserved or queued"] } else { &[&meter.name] };
+    let bar = |day: &SourceDay| {
+        let further = has_demand.then(|| day.demand.map_or(0, |demand| demand.saturating_sub(day.used)));
+        let bar = Bar::for_day(day.day, [day.used].into_iter().chain(further).collect(), day.limit);
+        Bar { is_undivided: has_demand && day.demand.is_none(), ..bar }
+    };
     let peak = if days.items.iter().any(|day| day.estimated) { "Estimated daily peak" } else { "Daily peak" };
     // A daily meter restarts from 0 each day. It may have grown after the day's last reading, so that is a minimum.
     let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, peak) };
@@ -189,7 +196,7 @@ pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) ->
     Ok(if bars.is_empty() {
         section.block(Block::text("There were no readings in this period."))
     } else {
-        section.block(Block::Chart(Chart::new(title, unit, &[&meter.name], &bars)))
+        section.block(Block::Chart(Chart::new(title, unit, series, &bars)))
     })
 }
 

@@ -3,9 +3,12 @@
 //! The API computes all figures, with shares in parts per million (`ppm`). Volume is split by pool or by index. Seats
 //! are split by the time for which they, or their workers, were held.
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{
-    self, Cents, PeriodPreset, SeatType, Statement, StatementHolder, StatementPool, UsageAdjustment, percent_text,
+    self, Cents, PeriodPreset, SeatType, SourceFeature, Statement, StatementHolder, StatementPool, StatementSeatType,
+    UsageAdjustment, percent_text,
 };
 use quartermaster_types::quantity::human;
 
@@ -17,7 +20,7 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Choice, Control, Input, Notice, Page, Section, Table, Tone, grouped, hours};
 use crate::visit::Visit;
 
-/// Maximum number of seat types to choose from.
+/// Maximum number of seat types, and of features, to choose from.
 const MAX_CHOICES: usize = 1_000;
 
 /// Returns the API request for the page, and its response. The default period is last month, or this month if there
@@ -42,7 +45,8 @@ pub(crate) async fn load(visit: &Visit) -> Result<(Url, Statement)> {
     Ok((url, statement))
 }
 
-/// Returns an API request. The page's `for` parameter is `stack:NAME`, `type:NAME`, `workers:NAME`, `by:index` or empty.
+/// Returns an API request. The page's `for` parameter is `stack:NAME`, `type:NAME`, `workers:NAME`,
+/// `feature:SOURCE/NAME`, `by:index` or empty.
 fn request(visit: &Visit, default: PeriodPreset) -> Url {
     let mut url = period::add_to(Url::api("statement"), visit, default).with("cost", visit.param("cost").trim());
     for (list, parameter) in [("groups", "group"), ("shared", "shared")] {
@@ -53,6 +57,11 @@ fn request(visit: &Visit, default: PeriodPreset) -> Url {
     match visit.param("for").split_once(':') {
         Some((kind @ ("stack" | "type" | "by"), name)) => url.with(kind, name),
         Some(("workers", name)) => url.with("type", name).with("by", "workers"),
+        // The name of a source cannot contain a slash.
+        Some(("feature", names)) => {
+            let (source, feature) = names.split_once('/').unwrap_or((names, ""));
+            url.with("source", source).with("feature", feature)
+        }
         _ => url,
     }
 }
@@ -107,20 +116,27 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(adjustments(visit, "Adjustments", &statement.adjustments, |one| buttons.of_adjustment(one)));
 
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
-        let name = &seats.product;
-        if seats.held_ms == 0 {
-            page = page
-                .section(Section::new(&format!("Seats of {name}")).block(Block::Empty("No seat time was measured.")));
-            continue;
-        }
-        let mut groups = holders(&format!("Seats of {name} by group"), "Group", Statement::NO_GROUP, &seats.groups);
-        groups.note = seats.summary();
-        let users = holders(&format!("Seats of {name} by user"), "User", Statement::OTHER_USERS, &seats.users);
-        page = page.section(groups).section(users);
+        page = seat_sections(seats).into_iter().fold(page, Page::section);
     }
 
     let more = period_form::truncation(statement.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
+}
+
+/// Shows the seat time of a type or a feature, by group and by user.
+pub(super) fn seat_sections(seats: &StatementSeatType) -> Vec<Section> {
+    let name = &seats.product;
+    if seats.held_ms == 0 {
+        return vec![Section::new(&format!("Seats of {name}")).block(Block::Empty("No seat time was measured."))];
+    }
+
+    let mut groups = holders(&format!("Seats of {name} by group"), "Group", Statement::NO_GROUP, &seats.groups);
+    groups.note = seats.summary();
+    let mut users = holders(&format!("Seats of {name} by user"), "User", Statement::OTHER_USERS, &seats.users);
+    if seats.lacks_names {
+        "The names of the earlier days are no longer kept".clone_into(&mut users.note);
+    }
+    vec![groups, users]
 }
 
 /// Shows the total cost, volume and seat time. A total is unknown if no day of the period has data.
@@ -143,9 +159,11 @@ fn total_cost(statement: &Statement) -> Option<Cell> {
     let whole = statement.cost_cents?;
     let pools = statement.pools.iter().map(|pool| pool.cost_cents);
     let indexes = statement.indexes.iter().map(|index| index.cost_cents);
-    let users = statement.seat_types.iter().flat_map(|seats| &seats.users).map(|user| user.cost_cents);
+    let holders =
+        statement.seat_types.iter().flat_map(|seats| if seats.lacks_names { &seats.groups } else { &seats.users });
+    let holders = holders.map(|holder| holder.cost_cents);
 
-    Some(match pools.chain(indexes).chain(users).flatten().reduce(u64::saturating_add) {
+    Some(match pools.chain(indexes).chain(holders).flatten().reduce(u64::saturating_add) {
         None => cost(whole).note("Not split"),
         Some(sum) if sum < whole => cost(sum).note(format!("Your pools' share of {}", cost_text(whole))),
         Some(sum) => cost(sum),
@@ -162,6 +180,20 @@ async fn scopes(visit: &Visit) -> Result<Control> {
     choices.extend(types.items.iter().map(|seats| choice("type", "Seats of", &seats.product)));
     let with_workers = types.items.iter().filter(|seats| seats.workers > 0);
     choices.extend(with_workers.map(|seats| choice("workers", "Workers of", &seats.product)));
+
+    // The list is limited, but the page of any feature links here.
+    let features: api::Page<SourceFeature> =
+        visit.api.get(Url::api("source-features").with("limit", MAX_CHOICES)).await?;
+    let chosen = visit.param("for").strip_prefix("feature:").and_then(|names| names.split_once('/'));
+    let features: BTreeSet<_> =
+        features.items.iter().map(|item| (&*item.source, &*item.feature)).chain(chosen).collect();
+    for (source, feature) in features {
+        choices.push(Choice::new(
+            &format!("feature:{source}/{feature}"),
+            &format!("Feature {feature} on {source}"),
+            "",
+        ));
+    }
     Ok(Control::Select(choices))
 }
 

@@ -181,3 +181,37 @@ async fn correcting_a_cost_keeps_the_period() {
     let form = between(&page.text, "class=\"filter\"", "</form>").next().unwrap();
     assert!(form.contains("name=\"period\" value=\"last-quarter\""), "{form}");
 }
+
+#[tokio::test]
+async fn a_feature_has_its_figures_a_statement_and_a_notice_of_an_outage() {
+    let mut desk = Desk::empty().await;
+    let holders = [
+        json!({"state": "checked_out", "user": "<ann>", "name": "desk1", "seats": 10}),
+        json!({"state": "queued", "name": "desk2", "seats": 2}),
+    ];
+    for hour in [0, 1] {
+        desk.cluster.in_memory.set_time(stamp(BEGIN + hour * 3_600_000));
+        desk.api("POST", "sources/eda/readings", crate::api::feature_time::reading(10, 10, &holders)).await;
+    }
+    desk.sign_in("admin").await;
+
+    let address = "/ui/feature?source=eda&name=solver";
+    let page = desk.get(address).await;
+    for text in [
+        "Hours at the limit",
+        "Reserved or queued",
+        "Seats of solver by user",
+        "10.00 seat-hours",
+        "Too little on 1 day",
+    ] {
+        page.is(200, text);
+    }
+    assert!(!page.text.contains("<ann>") && !page.text.contains("does not answer"), "{}", page.text);
+
+    desk.get("/ui/statement").await.is(200, "Feature viewer on eda");
+    desk.get("/ui/statement?for=feature:eda/solver&cost=1234").await.is(200, "1,234.00");
+    desk.get("/ui/export/statement.csv?for=feature:eda/solver").await.is(200, "\"solver\",\"<ann>\",,10.00");
+
+    desk.api("POST", "sources/eda/readings", json!({"kind": "flexnet", "problem": "unreachable"})).await;
+    desk.get(address).await.is(200, "The server does not answer (unreachable).");
+}
