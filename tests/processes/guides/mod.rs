@@ -1,6 +1,7 @@
 //! Runs the commands of the README, the tutorial, the guides and the operations pages, and checks their output.
 
 mod demo;
+mod features;
 mod procedures;
 mod splunk;
 mod steps;
@@ -37,6 +38,7 @@ pages! {
     audit: "docs/guides/audit.md",
     budgets: "docs/guides/budgets.md",
     configuration_in_git: "docs/guides/configuration-in-git.md",
+    feature_costs: "docs/guides/features.md",
     flexnet: "docs/guides/flexnet.md",
     focus: "docs/guides/focus.md",
     history: "docs/guides/history.md",

@@ -47,6 +47,10 @@ impl Terminal {
         &self.cluster
     }
 
+    pub(super) fn cluster_mut(&mut self) -> &mut Cluster {
+        &mut self.cluster
+    }
+
     /// Repeats these lines before each later command, because every command has its own shell.
     pub(super) fn paste(&mut self, lines: &[String]) {
         self.pasted = Some(lines.join("\n"));
