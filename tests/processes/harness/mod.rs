@@ -10,6 +10,7 @@ pub(crate) mod schedule;
 pub(crate) mod self_formed_cluster;
 pub(crate) mod slow_link;
 pub(crate) mod source_mocks;
+pub(crate) mod splunk_manager;
 mod thread_checks;
 pub(crate) mod vendor_client;
 

@@ -210,7 +210,7 @@ impl Apply {
 fn side_effects(current: &ClusterState, plan: &OrderedSteps) -> Vec<String> {
     let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
     let mut warnings: Vec<String> = deleted
-        .filter(|step| current.used_pools.contains(&step.name))
+        .filter(|step| current.used_pools.contains_key(&step.name))
         .map(|step| format!("pool {} has usage today, which is not carried over to another pool", step.name))
         .collect();
     if !plan.lost.is_empty() && plan.obstacle.is_none() {

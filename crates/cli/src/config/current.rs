@@ -38,8 +38,8 @@ pub(super) struct ClusterState {
     pub(super) now: Moment,
     /// The number of accounts that the valid licenses allow, if any license limits it.
     pub(super) licensed_accounts: Option<u64>,
-    /// The pools that have usage today.
-    pub(super) used_pools: Names,
+    /// Today's bytes of the pools that have usage.
+    pub(super) used_pools: BTreeMap<String, u64>,
     /// By pool or user, the slave names that end in `*` but were entered before the cluster supported patterns.
     pub(super) literals: BTreeMap<(Kind, String), Names>,
     /// The accounts of people who sign in through an OpenID Connect provider.
@@ -210,7 +210,7 @@ impl ClusterState {
             }
 
             if pool.used_bytes > 0 {
-                self.used_pools.insert(pool.name.clone());
+                self.used_pools.insert(pool.name.clone(), pool.used_bytes);
             }
             self.record_etag(Kind::Pools, &pool.name, pool.etag);
             self.record_literals(Kind::Pools, &pool.name, Names::from_iter(pool.literal_slaves));

@@ -9,6 +9,11 @@ use serde_json::{Map, Value};
 
 use super::{atom, foreign};
 
+/// Maximum number of values in a JSON input. Splunk lists about 50 for each indexer.
+const MAX_VALUES: usize = 4_000_000;
+/// Maximum number of objects and lists in a JSON input. Splunk lists about 12 for each indexer.
+const MAX_CONTAINERS: usize = 800_000;
+
 const UNKNOWN: &str = "not a license file of Splunk or Elasticsearch, or a response of a vendor's license API";
 const ERROR_RESPONSE: &str = "this is an error response; check the URL and the credentials of the request";
 const OPAQUE_REDIS: &str = "only Redis Enterprise can read this key; pass its response to GET /v1/license instead";
@@ -44,7 +49,10 @@ pub fn splunk_entries(text: &str) -> Result<Vec<Value>, String> {
             if is_error { ERROR_RESPONSE } else { "this is XML; add output_mode=json to the request" }.to_owned()
         );
     }
-    whole_list(&parse_json(text)?, "entries").map(<[Value]>::to_vec)
+
+    let mut list = parse_json(text)?;
+    whole_list(&list, "entries")?;
+    Ok(list.get_mut("entry").and_then(Value::as_array_mut).map_or_default(std::mem::take))
 }
 
 /// Trims an input, and refuses what a failed request leaves behind.
@@ -63,6 +71,16 @@ fn body(text: &str) -> Result<&str, String> {
 }
 
 fn parse_json(text: &str) -> Result<Value, String> {
+    // The tree's size depends on the number of values rather than on that of the text. Marks in strings count too,
+    // which the limits leave room for.
+    let count = |mark: char, limit: usize| text.matches(mark).take(limit + 1).count();
+    if count(',', MAX_VALUES) > MAX_VALUES {
+        return Err(format!("the JSON has more than {MAX_VALUES} values"));
+    }
+    if count('{', MAX_CONTAINERS) + count('[', MAX_CONTAINERS) > MAX_CONTAINERS {
+        return Err(format!("the JSON has more than {MAX_CONTAINERS} objects and lists"));
+    }
+
     json::parse(text.as_bytes()).map_err(|error| {
         if error.is_eof() { format!("the JSON is truncated: {error}") } else { format!("invalid JSON: {error}") }
     })

@@ -12,8 +12,8 @@ use crate::config::values::{Names, Quota};
 const EXPECTED: &str = "pass the whole response to GET /services/licenser/pools, /peers or /slaves";
 
 /// What the inputs say about a license master.
-#[derive(Debug, Default)]
-pub(super) struct Splunk {
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Splunk {
     pub(super) pools: BTreeMap<String, SplunkPool>,
     /// The indexers, by GUID.
     pub(super) indexers: BTreeMap<String, Indexer>,
@@ -30,16 +30,18 @@ pub(super) struct SplunkPool {
     pub(super) members: Names,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Indexer {
     pub(super) label: String,
     /// The pools to which Splunk has assigned it, one in each stack.
     pub(super) pools: Names,
+    /// The number of quota warnings that Splunk counts for it, if the list says so.
+    pub(super) warnings: Option<u64>,
 }
 
 impl Splunk {
     /// Adds the entries of one response.
-    pub(super) fn read(&mut self, text: &str) -> Result<(), String> {
+    pub(crate) fn read(&mut self, text: &str) -> Result<(), String> {
         // Every license master has pools, and lists itself as an indexer.
         let entries = splunk_entries(text)?;
         if entries.is_empty() {
@@ -72,8 +74,7 @@ impl Splunk {
 
         let quota = match &content["quota"] {
             Value::String(text) if text.eq_ignore_ascii_case("max") => Some(Quota::Max),
-            Value::String(text) => text.parse().ok().map(Quota::Bytes),
-            number => number.as_u64().map(Quota::Bytes),
+            bytes => number(bytes).map(Quota::Bytes),
         };
         let pool = SplunkPool {
             stack,
@@ -91,6 +92,7 @@ impl Splunk {
         let indexer = Indexer {
             label: content["label"].as_str().unwrap_or_default().to_owned(),
             pools: pools.iter().map(|name| pool_name(name)).collect(),
+            warnings: number(&content["warning_count"]),
         };
         insert_once(&mut self.indexers, guid.to_owned(), indexer)
     }
@@ -99,6 +101,11 @@ impl Splunk {
 /// A generated name contains its stack's id, which the cluster writes in lower case. Other names keep their case.
 fn pool_name(name: &str) -> String {
     if name.starts_with(AUTOMATIC_PREFIX) { name.to_ascii_lowercase() } else { name.to_owned() }
+}
+
+/// Reads a whole number, which may be in quotes.
+fn number(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
 /// Reads a list of names. Splunk sends null for an empty one.

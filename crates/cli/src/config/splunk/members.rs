@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_signing::is_fixed_sourcetype_stack;
 
-use super::input::{Indexer, SplunkPool};
+use super::input::{Splunk, SplunkPool};
 use crate::config::file::{Pool, all};
 use crate::config::values::Names;
 
-const ALL: &str = "*";
+pub(super) const ALL: &str = "*";
 
 /// Splunk's pools that are imported, by name.
 pub(super) type Imported<'a> = BTreeMap<&'a str, SplunkPool>;
@@ -40,15 +40,11 @@ fn is_ordinary(stack: &str) -> bool {
     !is_fixed_sourcetype_stack(stack)
 }
 
-pub(super) fn members(
-    imported: &Imported<'_>,
-    indexers: &BTreeMap<String, Indexer>,
-    current: &Option<BTreeMap<String, Pool>>,
-) -> Members {
+pub(super) fn members(imported: &Imported<'_>, splunk: &Splunk, current: &Option<BTreeMap<String, Pool>>) -> Members {
     let has_all = |name: &str| imported[name].members.contains(ALL);
     let stacks_with_all: BTreeSet<&str> =
         imported.iter().filter(|(name, _)| has_all(name)).map(|(_, pool)| pool.stack.as_str()).collect();
-    let placements = placements(imported, indexers);
+    let placements = placements(imported, splunk);
     let is_ordinarily_taken = |placement: &Placement<'_>| {
         let mut stacks = placement.pools.keys().chain(stacks_with_all.iter().filter(|_| !placement.is_complete));
         stacks.any(|stack| is_ordinary(stack))
@@ -97,12 +93,9 @@ pub(super) fn members(
 }
 
 /// Returns the placement of each indexer that is in an imported pool, by the canonical spelling of its GUID.
-fn placements<'a>(
-    imported: &'a Imported<'_>,
-    indexers: &'a BTreeMap<String, Indexer>,
-) -> BTreeMap<String, Placement<'a>> {
+fn placements<'a>(imported: &'a Imported<'_>, splunk: &'a Splunk) -> BTreeMap<String, Placement<'a>> {
     let mut placements: BTreeMap<String, Placement<'a>> = BTreeMap::new();
-    for (guid, indexer) in indexers {
+    for (guid, indexer) in &splunk.indexers {
         for (name, pool) in indexer.pools.iter().filter_map(|name| imported.get_key_value(name.as_str())) {
             let placement = placements.entry(canonical(guid)).or_default();
             (placement.guid, placement.is_complete) = (guid, true);
@@ -116,6 +109,24 @@ fn placements<'a>(
             let placement = placements.entry(canonical(guid)).or_default();
             placement.guid = guid;
             placement.pools.insert(&pool.stack, name);
+        }
+    }
+
+    // An indexer whose ordinary pool is left out keeps its listings. Otherwise it would seem to be only in a
+    // fixed-sourcetype pool, and all of its usage would be billed there.
+    let is_left_out = |name: &str, pool: &SplunkPool| is_ordinary(&pool.stack) && !imported.contains_key(name);
+    for (_, pool) in splunk.pools.iter().filter(|(name, pool)| is_left_out(name, pool)) {
+        for guid in &pool.members {
+            placements.remove(&canonical(guid));
+        }
+        if pool.members.contains(ALL) {
+            placements
+                .retain(|_, placement| placement.is_complete || placement.pools.contains_key(pool.stack.as_str()));
+        }
+    }
+    for (guid, indexer) in &splunk.indexers {
+        if indexer.pools.iter().any(|name| splunk.pools.get(name).is_some_and(|pool| is_left_out(name, pool))) {
+            placements.remove(&canonical(guid));
         }
     }
     placements

@@ -4,15 +4,19 @@
 //! apply`. It differs from that command in two ways, because it runs unattended beside pools that people edit: it adds to
 //! a pool's slaves instead of replacing them, and a pool that cannot be imported does not hold up the others.
 
+mod activity;
 mod input;
 mod members;
 mod plan;
+mod quotas;
 #[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;
 
+use activity::Activity;
 use clap::Args;
+pub(crate) use input::Splunk;
 use quartermaster_client::Client;
 
 use super::current::ClusterState;
@@ -31,7 +35,7 @@ The files are Splunk's responses to these requests. Before Splunk 9, use slaves 
   GET /services/licenser/peers?output_mode=json&count=0
 
 The command can be repeated, and deletes no pool. With only the second file, it sets only the
-indexers' labels. See docs/guides/splunk.md.";
+indexers' labels. An agent can do this by itself; see docs/guides/splunk.md.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -43,7 +47,7 @@ pub(crate) struct Import {
 
 impl Import {
     pub(crate) async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
-        let mut splunk = input::Splunk::default();
+        let mut splunk = Splunk::default();
         for path in &self.files {
             let text = files::read_text(path, files::MAX_INPUT_BYTES)?;
             let invalid = |problem| Failure::usage(plain(&format!("{}: {problem}", path.display())));
@@ -52,9 +56,7 @@ impl Import {
 
         let with_accounts = false;
         let mut current = ClusterState::read(client, with_accounts).await?;
-        let slaves = if splunk.indexers.is_empty() { Vec::new() } else { client.slaves().await? };
-        let labels = slaves.into_iter().map(|slave| (slave.slave, slave.label)).collect();
-        let plan = plan::plan(&splunk, &current, &labels)?;
+        let plan = plan::plan(&splunk, &current, &Activity::read(client, &splunk, &current).await?)?;
 
         show(context, &Vec::from_iter(&plan.steps))?;
         for note in &plan.notes {

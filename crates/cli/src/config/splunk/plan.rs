@@ -7,10 +7,12 @@ use quartermaster_client::types::SlaveChanges;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text};
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::stored::words::Word;
-use quartermaster_types::quantity::{counted, volume};
+use quartermaster_types::quantity::counted;
 
+use super::activity::Activity;
 use super::input::Splunk;
 use super::members::{Imported, Members, members};
+use super::quotas::{self, Released};
 use crate::Failure;
 use crate::config::current::ClusterState;
 use crate::config::file::{Config, Pool, all, get};
@@ -27,18 +29,15 @@ pub(super) struct Plan {
     pub(super) problems: Vec<String>,
 }
 
-/// The labels of the slaves that have reported, by their ids.
-type Labels = BTreeMap<String, String>;
-
-pub(super) fn plan(splunk: &Splunk, current: &ClusterState, labels: &Labels) -> Result<Plan, Failure> {
+pub(super) fn plan(splunk: &Splunk, current: &ClusterState, activity: &Activity) -> Result<Plan, Failure> {
     let mut plan = Plan::default();
     if !splunk.built_in_stacks.is_empty() {
         plan.notes.push(format!("left out the pools of Splunk's built-in stacks: {}", list(&splunk.built_in_stacks)));
     }
     if !splunk.pools.is_empty() {
-        plan.add_pools(splunk, current)?;
+        plan.add_pools(splunk, current, activity)?;
     }
-    plan.add_labels(splunk, labels);
+    plan.add_labels(splunk, activity);
     Ok(plan)
 }
 
@@ -47,7 +46,7 @@ fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
 }
 
 impl Plan {
-    fn add_pools(&mut self, splunk: &Splunk, current: &ClusterState) -> Result<(), Failure> {
+    fn add_pools(&mut self, splunk: &Splunk, current: &ClusterState, activity: &Activity) -> Result<(), Failure> {
         let existing = &current.config.pools;
         let mut possible = Imported::new();
         for (name, pool) in &splunk.pools {
@@ -64,16 +63,14 @@ impl Plan {
         }
 
         // The planner stops at its first objection, such as an invalid name. That pool is left out of the next attempt.
-        let (members, misfits) = loop {
-            let mut imported = possible.clone();
-            let misfits = fit_quotas(&mut imported, current);
-            let members = members(&imported, &splunk.indexers, existing);
-            let wanted = Config { pools: Some(wanted_pools(&imported, &members, current)), ..Config::default() };
+        let Layout { members, problems, .. } = loop {
+            let layout = Layout::new(possible.clone(), splunk, current, activity);
+            let wanted = Config { pools: Some(wanted_pools(&layout, current)), ..Config::default() };
 
             match pools::steps(Goal { wanted: &wanted, current, prune: &[] }) {
                 Ok(steps) => {
                     self.steps = steps;
-                    break (members, misfits);
+                    break layout;
                 }
                 Err(fault) => match fault.at.get(1).and_then(|name| possible.remove_entry(name.as_str())) {
                     Some((name, _)) => self.leave_out(name, &fault.message),
@@ -81,7 +78,7 @@ impl Plan {
                 },
             }
         };
-        self.problems.extend(misfits);
+        self.problems.extend(problems);
 
         let own: Vec<&String> =
             all(existing).map(|(name, _)| name).filter(|name| !splunk.pools.contains_key(*name)).collect();
@@ -104,14 +101,13 @@ impl Plan {
     }
 
     fn leave_out(&mut self, pool: &str, reason: &str) {
-        self.problems.push(format!("pool {pool} is left out: {reason}"));
+        self.problems.push(left_out(pool, reason));
     }
 
-    fn add_labels(&mut self, splunk: &Splunk, labels: &Labels) {
-        let reported: BTreeMap<String, &String> = labels.keys().map(|id| (canonical(id), id)).collect();
+    fn add_labels(&mut self, splunk: &Splunk, activity: &Activity) {
         let mut waiting = 0;
         for (guid, indexer) in splunk.indexers.iter().filter(|(_, indexer)| !indexer.label.is_empty()) {
-            let Some(&id) = reported.get(&canonical(guid)) else {
+            let Some(slave) = activity.slaves.get(&canonical(guid)) else {
                 waiting += 1;
                 continue;
             };
@@ -121,9 +117,9 @@ impl Plan {
             }
 
             let [before, after] =
-                [&labels[id], &indexer.label].map(|label| SlaveChanges { label: Some(label.clone()) });
-            let request = || Request::edit_slave(id, &after);
-            self.steps.extend(Step::towards(Kind::Slaves, id, Some(&before), &after, request));
+                [&slave.label, &indexer.label].map(|label| SlaveChanges { label: Some(label.clone()) });
+            let request = || Request::edit_slave(&slave.id, &after);
+            self.steps.extend(Step::towards(Kind::Slaves, &slave.id, Some(&before), &after, request));
         }
 
         if waiting > 0 {
@@ -133,66 +129,48 @@ impl Plan {
     }
 }
 
-/// Gives each pool whose quota does not fit its current one, or leaves it out if it is new. Returns these problems.
-fn fit_quotas(imported: &mut Imported<'_>, current: &ClusterState) -> Vec<String> {
-    let existing = &current.config.pools;
-    let old_quota = |name: &str| get(existing, name).and_then(|pool| pool.quota);
-    let old_bytes = |name: &str| old_quota(name).map_or(0, Quota::reserved_bytes);
+/// The pools after an import.
+struct Layout<'a> {
+    imported: Imported<'a>,
+    released: Released<'a>,
+    members: Members,
+    problems: Vec<String>,
+}
 
-    // The unallocated quota of each stack once the pools have shrunk. It is negative after an expiry.
-    let mut room: BTreeMap<String, i128> =
-        current.stacks.iter().map(|(id, bytes)| (id.clone(), (*bytes).into())).collect();
-    for (name, pool) in all(existing) {
-        let bytes =
-            imported.get(name.as_str()).map_or(u64::MAX, |pool| pool.quota.reserved_bytes()).min(old_bytes(name));
-        *room.entry(pool.stack.clone().unwrap_or_default()).or_default() -= i128::from(bytes);
-    }
+impl<'a> Layout<'a> {
+    /// Decides the members and quotas of the `possible` pools, without the new ones that do not fit.
+    ///
+    /// The indexers of such a pool stay where they are, which can keep their old pool from being released. The other
+    /// pools then have less room, so everything is decided again.
+    fn new(mut possible: Imported<'a>, splunk: &Splunk, current: &'a ClusterState, activity: &Activity) -> Layout<'a> {
+        let mut problems = Vec::new();
+        loop {
+            let mut imported = possible.clone();
+            let members = members(&imported, splunk, &current.config.pools);
+            let mut released = quotas::released(splunk, &members, current, activity);
+            quotas::deduct(&mut imported, &released, &members, current, activity);
+            let misfits = quotas::fit(&mut imported, &mut released, current);
 
-    // Small growth comes first, so that one pool that is too large does not keep out the others. `MAX` needs what is left.
-    let mut growing: Vec<(bool, u64, &str)> = (imported.iter())
-        .filter(|(name, pool)| old_quota(name) != Some(pool.quota))
-        .map(|(name, pool)| {
-            (pool.quota == Quota::Max, pool.quota.reserved_bytes().saturating_sub(old_bytes(name)), *name)
-        })
-        .collect();
-    growing.sort_unstable();
-
-    let mut problems = Vec::new();
-    let mut stacks_keeping_max = BTreeSet::new();
-    for (is_max, growth, name) in growing {
-        let Some(pool) = imported.get_mut(name) else { continue };
-        let room = room.entry(pool.stack.clone()).or_default();
-        let fits = if is_max {
-            *room > 0 && !stacks_keeping_max.contains(&pool.stack)
-        } else {
-            growth == 0 || i128::from(growth) <= *room
-        };
-        if fits {
-            *room -= i128::from(growth);
-            continue;
-        }
-
-        let available = u64::try_from(*room).unwrap_or(0).saturating_add(old_bytes(name));
-        let reason = format!(
-            "Splunk's quota of {} does not fit into stack {}, which has {} left for it",
-            String::from(pool.quota),
-            pool.stack,
-            volume(available)
-        );
-        if let Some(old) = old_quota(name) {
-            problems.push(format!("pool {name} keeps its quota: {reason}"));
-            pool.quota = old;
-            stacks_keeping_max.extend((old == Quota::Max).then(|| pool.stack.clone()));
-        } else {
-            problems.push(format!("pool {name} is left out: {reason}"));
-            imported.remove(name);
+            if misfits.new.is_empty() {
+                let keeps = |(name, reason)| format!("pool {name} keeps its quota: {reason}");
+                problems.extend(misfits.existing.into_iter().map(keeps));
+                return Layout { imported, released, members, problems };
+            }
+            for (name, reason) in misfits.new {
+                possible.remove(name);
+                problems.push(left_out(name, &reason));
+            }
         }
     }
-    problems
+}
+
+fn left_out(pool: &str, reason: &str) -> String {
+    format!("pool {pool} is left out: {reason}")
 }
 
 /// Returns the pools as a configuration file would have them. It omits owners and gates, which therefore stay.
-fn wanted_pools(imported: &Imported<'_>, members: &Members, current: &ClusterState) -> BTreeMap<String, Pool> {
+fn wanted_pools(layout: &Layout<'_>, current: &ClusterState) -> BTreeMap<String, Pool> {
+    let Layout { imported, released, members, .. } = layout;
     let stacks_with_max: BTreeSet<&String> =
         imported.values().filter(|pool| pool.quota == Quota::Max).map(|pool| &pool.stack).collect();
 
@@ -206,6 +184,8 @@ fn wanted_pools(imported: &Imported<'_>, members: &Members, current: &ClusterSta
             pool.stack = Some(splunk.stack.clone());
             pool.quota = Some(splunk.quota);
             pool.description = Some(splunk.description.clone());
+        } else if let Some(kept) = released.get(name.as_str()) {
+            pool.quota = Some(Quota::Bytes(*kept));
         } else if let Some(Pool { quota: Some(Quota::Max), stack: Some(stack), .. }) = before
             && stacks_with_max.contains(stack)
         {

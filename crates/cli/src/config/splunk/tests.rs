@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::activity::{Activity, Slave};
 use super::input::Splunk;
 use super::plan::plan;
 use crate::config::current::ClusterState;
@@ -32,11 +33,12 @@ fn lines(existing: &[(&str, &str, &str, &[&str])], entries: &[Value]) -> Vec<Str
     });
     let stacks = [("enterprise".to_owned(), 100), (FIXED.to_owned(), 100)].into();
     let current = ClusterState { config: parse(&toml.collect::<String>()).unwrap(), stacks, ..ClusterState::default() };
-    let labels = [("reported".to_owned(), "old".to_owned())].into();
+    let reported = Slave { id: "reported".to_owned(), label: "old".to_owned(), ..Slave::default() };
+    let activity = Activity { slaves: [("reported".to_owned(), reported)].into(), ..Activity::default() };
 
     let mut splunk = Splunk::default();
     splunk.read(&list(entries.iter().cloned())).unwrap();
-    let plan = plan(&splunk, &current, &labels).unwrap();
+    let plan = plan(&splunk, &current, &activity).unwrap();
     let steps = plan.steps.iter().map(|step| format!("{}: {}", step.words()[2], step.words()[3]));
     steps.chain(plan.problems).chain(plan.notes.iter().map(|note| format!("note: {note}"))).collect()
 }

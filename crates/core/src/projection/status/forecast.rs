@@ -20,6 +20,7 @@ use crate::domain::license::{License, LicenseStatus, warning};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool};
 use crate::domain::seat::available;
+use crate::domain::slave::pattern;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::projection::license::expiry::{Coverage, expiry};
@@ -171,15 +172,17 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
     let pools = state.pools.by_name.values().filter_map(|pool| {
         let (stack, stack_quota) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
+        let quota_bytes = pool::effective_quota(state, pool, &fixed_quota_sums);
         let gate = state_of(state, pool);
         let bytes_per_hour = match usage.pool_hours.recent(pool, state) {
             // A closed gate means that agents have stopped the pool's logs, so its usage no longer grows.
             _ if gate == GateState::Closed => 0,
+            // An import cuts a pool that Splunk has deleted to the usage that its former slaves have left behind.
+            _ if used_bytes == quota_bytes && is_deserted(state, pool) => 0,
             Some((bytes, since)) => pace(bytes, since, state),
             // Without hourly data, the pool gets its share of the stack's rate.
             None => scaled(stack_quota.bytes_per_hour, used_bytes, stack_quota.used_bytes).unwrap_or_default(),
         };
-        let quota_bytes = pool::effective_quota(state, pool, &fixed_quota_sums);
         Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour, is_gate_near: gate == GateState::Near }))
     });
     let pools: Vec<_> = pools.collect();
@@ -203,6 +206,15 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
         items.sort_by_cached_key(|item| (item.at, Reverse(item.size()), item.name));
     }
     kinds
+}
+
+/// Returns true if none of the slaves that have usage today can add to this pool.
+fn is_deserted(state: &State, pool: &Pool) -> bool {
+    let is_idle = |member: &str| {
+        pattern::prefix(member).is_none()
+            && state.slaves.get(member).is_none_or(|slave| slave.used.on(state.calendar.today) == 0)
+    };
+    !pool.members.all && pool.members.named.iter().all(|member| is_idle(member))
 }
 
 /// Returns the active stacks with their usage rate over the current and previous hour, or over today if hourly data is
