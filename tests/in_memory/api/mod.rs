@@ -33,6 +33,7 @@ mod lock_outs;
 mod logins;
 mod manual;
 mod memory_limit;
+mod mirrors;
 mod missed_days;
 mod missing_data;
 mod moves;

@@ -104,7 +104,8 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
         ("Last read", visit.clock.relative(source.read_at)),
     ];
     let warnings = verdict.warnings.iter().map(|one| ("Warnings", Cell::text(one.to_string()).note(&one.meter)));
-    let facts = Block::facts(facts.into_iter().chain(warnings));
+    let mirror = source.mirror_key.as_ref().map(|key| ("Mirrored with key", Cell::text(key)));
+    let facts = Block::facts(facts.into_iter().chain(mirror).chain(warnings));
 
     let page = Page::new("sources", &source.name)
         .links(visit.history(&source.name))

@@ -302,6 +302,7 @@ fn of_source(event: &SourceEvent) -> Objects<'_> {
         | SourceEvent::Forgotten { source }
         | SourceEvent::Assessed { source, .. }
         | SourceEvent::Amended { source, .. }
+        | SourceEvent::Marked { source, .. }
         | SourceEvent::Surveyed { source, .. } => only(Object::Source(source)),
     }
 }

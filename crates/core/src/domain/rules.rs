@@ -346,5 +346,7 @@ predicates! {
         measures_features,
         /// A source's gauge keeps its highest limit of each day instead of its last.
         keeps_highest_limits,
+        /// A source keeps the keys and the problems of its mirrors.
+        has_mirrors,
     }
 }

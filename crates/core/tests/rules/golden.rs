@@ -269,7 +269,12 @@ fn seat_events() -> Vec<Event> {
         expires: Moment(2),
     };
     let seats = events.into_iter().chain(ended).chain(binding_events(until)).map(Event::Seat);
-    [license, Event::TokenPut { token }].into_iter().chain(seats).chain(crate::surveys::sample_events()).collect()
+    [license, Event::TokenPut { token }]
+        .into_iter()
+        .chain(seats)
+        .chain(crate::surveys::sample_events())
+        .chain([crate::mirrors::sample_event()])
+        .collect()
 }
 
 /// A license with one of each term that is no meter, and of the last format and grant.
@@ -356,7 +361,7 @@ fn records() -> Vec<(&'static str, Record)> {
     outcomes.map(|outcome| ("Record", record(outcome))).collect()
 }
 
-fn batches() -> [(&'static str, Vec<u8>); 11] {
+fn batches() -> [(&'static str, Vec<u8>); 12] {
     let first = [init(), Command::ReportUsage { reports: [report("s1", 1, 5)].into() }, Command::Mark];
     let conditions = [Condition::OneOf(vec![[7; 8]]), Condition::Exists, Condition::Absent];
     let conditional = conditions.map(|condition| conditional(condition, Command::DeletePool { pool: "web".into() }));
@@ -408,6 +413,7 @@ fn batches() -> [(&'static str, Vec<u8>); 11] {
         batch(crate::surveys::sample_commands()),
         batch(vec![crate::replacement::instead_of(&["old"], license("new", 5)), crate::accounting::sample_command()]),
         batch(vec![crate::accounting::sample_correction().0]),
+        batch(vec![crate::mirrors::sample_command()]),
     ]
     .map(|bytes| ("Batch", bytes.to_vec()))
 }

@@ -24,6 +24,7 @@ mod issues;
 mod job_arrays;
 mod late_usage;
 mod levels;
+mod mirrors;
 mod notices;
 mod oidc;
 mod password_seats;

@@ -218,6 +218,8 @@ kinds! {
         SOURCE_NEAR_LIMIT = source("source_near_limit", NOTE, "A source is at 90% of a limit that is not daily");
         SOURCE_MESSAGE = source("source_message", WARNING, "A source has a message of its own that needs attention")
             .alerts(&["SourceNeedsAttention"]);
+        MIRROR_DIFFERS = source("mirror_differs", WARNING,
+            "The cluster [differs](mirror.md#when-the-mirror-differs) from a source that it mirrors");
         SOURCE_COUNTER_FELL = source("source_counter_fell", NOTE,
             "A source's daily counter fell before the end of its day, so its time zone may be wrong");
         SOURCE_FAILING = source("source_failing", WARNING, "The agent cannot read a source")

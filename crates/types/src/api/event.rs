@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Backup, Date, GateState, GroupLink, KeyAlgorithm, OidcIdentity, Percent, QueueOrder, SeatRules, Settings,
-    SourceLicense, SourceMeter, SourceVerdict, Timestamp, TokenKind, TrustRule,
+    SourceLicense, SourceMeter, SourceMirror, SourceVerdict, Timestamp, TokenKind, TrustRule,
 };
 
 /// Defines `Event` from a list of variants, so that each of them gets the same attributes.
@@ -157,6 +157,8 @@ events! {
     SourceRead { source: String, day: Option<Date>, values: BTreeMap<String, u64>, problem: Option<String> }
     /// A source's verdict changed.
     SourceAssessed { source: String, verdict: SourceVerdict }
+    /// A source's mirrors changed. The event lists all of them.
+    SourceMarked { source: String, mirrors: Vec<SourceMirror> }
     /// A source was removed from the list of monitored sources.
     SourceForgotten { source: String }
 

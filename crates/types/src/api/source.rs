@@ -163,6 +163,9 @@ pub struct Source {
     /// The server's own assessment; absent if there is nothing to report.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verdict: Option<SourceVerdict>,
+    /// The id of the key with which an agent mirrors the source; absent unless this is the mirrored source of its kind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror_key: Option<String>,
 }
 
 /// A license of one source, or one that several sources share, with its usage.

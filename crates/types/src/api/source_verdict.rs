@@ -34,6 +34,19 @@ pub struct SourceReading {
     /// The details of a reading that has `holders`. Its meters then count only the seats that are checked out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survey: Option<SourceSurvey>,
+    /// Present if the agent mirrors the source. Only the kinds `splunk`, `elastic` and `redis` can be mirrored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<SourceMirror>,
+}
+
+/// An agent that copies a source's licenses and pools into the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+pub struct SourceMirror {
+    /// The id of the key that signs the copies.
+    pub key: String,
+    /// Why the cluster differs from the source; empty if it does not. In a reading, null keeps the previous problem.
+    pub problem: Option<String>,
 }
 
 /// What a source says about its own licensing, beyond its licenses and meters.
@@ -85,7 +98,7 @@ impl SourceReading {
     #[must_use]
     pub fn new(report: SourceReport, verdict: Option<SourceVerdict>) -> SourceReading {
         let SourceReport { kind, day, licenses, meters, problem } = report;
-        SourceReading { kind, day, licenses, meters, problem, verdict, holders: None, survey: None }
+        SourceReading { kind, day, licenses, meters, problem, verdict, holders: None, survey: None, mirror: None }
     }
 }
 

@@ -35,6 +35,13 @@ pub(super) fn event(event: SourceEvent) -> schema::Event {
             problem: None,
             values: changes.values.into_iter().filter_map(|(meter, value)| Some((meter.into(), value?))).collect(),
         },
+        SourceEvent::Marked { mirror, .. } => {
+            let mirrors = mirror.signers.iter().map(|signer| schema::SourceMirror {
+                key: signer.key.to_string(),
+                problem: Some(signer.problem.to_string()),
+            });
+            schema::Event::SourceMarked { source, mirrors: mirrors.collect() }
+        }
         SourceEvent::Forgotten { .. } => schema::Event::SourceForgotten { source },
     }
 }

@@ -15,7 +15,7 @@ use crate::domain::seat::SeatCommand;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
 use crate::domain::state::{
-    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19,
+    RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19, RULES_20,
 };
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
@@ -322,6 +322,7 @@ fn source(command: &SourceCommand) -> Spec<'_> {
         }
         SourceCommand::Amend { .. } => dated(Kind::DescribeSource, REPORT).since(RULES_9, SURVEYS),
         SourceCommand::Survey { .. } => dated(Kind::ReadSource, REPORT).since(RULES_9, SURVEYS),
+        SourceCommand::Mark { .. } => dated(Kind::ReadSource, REPORT).since(RULES_20, "marking a source as mirrored"),
         SourceCommand::Forget { .. } => dated(Kind::ForgetSource, POOLS),
     }
 }

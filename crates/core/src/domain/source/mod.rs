@@ -13,6 +13,7 @@
 
 pub mod amendment;
 mod legacy;
+pub mod mirror;
 pub mod survey;
 pub mod verdict;
 
@@ -20,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use amendment::Amendment;
+use mirror::{Mark, Mirror};
 use serde::{Deserialize, Serialize};
 use survey::{LastSurvey, Survey, SurveyChanges};
 use verdict::Verdict;
@@ -76,6 +78,8 @@ pub enum SourceCommand {
     Amend { source: Name, description: Arc<Description> },
     /// Reports a successful run of a status program.
     Survey { source: Name, reading: Reading, verdict: Option<Arc<Verdict>>, survey: Box<Survey> },
+    /// Says whether the latest reading came from a mirror.
+    Mark { source: Name, mark: Option<Mark> },
 }
 
 /// An event about a source.
@@ -93,6 +97,8 @@ pub enum SourceEvent {
     Amended { source: Name, amendment: Box<Amendment> },
     /// Like `Read`, with only the changes.
     Surveyed { source: Name, changes: Box<SurveyChanges> },
+    /// The source's mirrors changed.
+    Marked { source: Name, mirror: Arc<Mirror> },
 }
 
 /// The licenses and limits of a source, which rarely change.
@@ -160,6 +166,9 @@ pub struct Source {
     /// The server's own assessment. Checkpoints store it in a separate chunk.
     #[serde(skip)]
     pub verdict: Arc<Verdict>,
+    /// The agents that copy its licenses. Checkpoints store them in a separate chunk.
+    #[serde(skip)]
+    pub mirror: Arc<Mirror>,
     /// The last run of a status program. Checkpoints store it in a separate chunk.
     #[serde(skip)]
     pub survey: Arc<LastSurvey>,
@@ -191,6 +200,7 @@ impl SourceCommand {
         let (SourceCommand::Report { source, .. }
         | SourceCommand::Amend { source, .. }
         | SourceCommand::Survey { source, .. }
+        | SourceCommand::Mark { source, .. }
         | SourceCommand::Forget { source }) = self;
         source
     }
@@ -205,6 +215,7 @@ impl SourceEvent {
         | SourceEvent::Assessed { source, .. }
         | SourceEvent::Amended { source, .. }
         | SourceEvent::Surveyed { source, .. }
+        | SourceEvent::Marked { source, .. }
         | SourceEvent::Forgotten { source }) = self;
         source
     }
@@ -250,6 +261,10 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
             let max_items = admit(state, actor, source)?;
             legacy::check_has_surveys(state.rules)?;
             amend(state, source.clone(), description, max_items)
+        }
+        SourceCommand::Mark { source, mark } => {
+            admit(state, actor, source)?;
+            mirror::decide(state, source, mark.as_ref())
         }
         SourceCommand::Forget { source } => {
             if !state.sources.contains_key(source) {
@@ -377,6 +392,7 @@ pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
         }
         SourceEvent::Read { reading, .. } => source.was_read(reading, now, today, state.rules),
         SourceEvent::Assessed { verdict, .. } => source.verdict = Arc::clone(verdict),
+        SourceEvent::Marked { mirror, .. } => source.mirror = Arc::clone(mirror),
         SourceEvent::Forgotten { source } => drop(state.sources.remove(source)),
     }
 }

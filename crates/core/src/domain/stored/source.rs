@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::name::Name;
 use crate::domain::seat::binding::Holders;
+use crate::domain::source::mirror::Mark;
 use crate::domain::source::survey::Survey;
 use crate::domain::source::verdict::Verdict;
 use crate::domain::source::{Description, Reading, SourceCommand};
@@ -48,6 +49,10 @@ pub(in crate::domain) enum StoredSourceCommand {
         verdict: Option<Arc<Verdict>>,
         survey: Box<Survey>,
     },
+    Mark {
+        source: Name,
+        mark: Option<Mark>,
+    },
 }
 
 conversions! {
@@ -55,7 +60,8 @@ conversions! {
     same:
         Forget { source },
         Amend { source, description },
-        Survey { source, reading, verdict, survey };
+        Survey { source, reading, verdict, survey },
+        Mark { source, mark };
 
     [StoredSourceCommand::Report { source, description, reading }]
         <=> [SourceCommand::Report { source, description, reading, verdict: None, holders: None }];

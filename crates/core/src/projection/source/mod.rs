@@ -2,6 +2,7 @@
 //!
 //! Each license of a source adds to the limit of one meter.
 
+pub mod mirror;
 pub mod sharing;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,6 +8,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::{Binding, Holders, UNIT};
 use quartermaster_core::domain::seat::evidence::Ending;
+use quartermaster_core::domain::source::mirror::Mark;
 use quartermaster_core::domain::source::survey::{Holder, Holding, Survey};
 use quartermaster_core::domain::source::{Description, Meter, Reading, SourceCommand, SourceLicense};
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
@@ -37,6 +38,7 @@ pub(super) const ACTIONS: &[(usize, Action)] = &[
     (2, run_listed_job),
     (1, edit_named_binding),
     (1, describe_often),
+    (4, mark),
 ];
 
 pub(super) fn prepare(a: &mut Author) {
@@ -99,6 +101,12 @@ fn report(a: &mut Author) {
         holders: a.maybe(60, || Box::new(holders())),
     };
     a.ask(AGENT, Command::Source(report));
+}
+
+fn mark(a: &mut Author) {
+    let mark =
+        a.maybe(80, || Mark { key: a.name(&["k1", "k1", "k2"]), problem: a.maybe(70, || a.name(&["", "refused"])) });
+    a.ask(AGENT, Command::Source(SourceCommand::Mark { source: a.name(SOURCES), mark }));
 }
 
 fn holding(a: &Author) -> (Holder, u64) {

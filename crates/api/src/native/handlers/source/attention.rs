@@ -32,6 +32,7 @@ pub(in crate::native) fn findings(state: &State, has_leader: bool) -> Vec<Findin
         all.extend(overlaps.map(|lowering| of_overlap(name, &lowering, state.now)));
         all.extend(of_verdict(name, source, state.now));
         all.extend(fallen(name, source, state.now));
+        all.extend(super::mirror::finding(state, name, source));
         if has_leader {
             all.extend(unread(name, source, state.now));
         }

@@ -5,6 +5,7 @@
 
 pub(super) mod attention;
 pub(crate) mod feature;
+mod mirror;
 pub(super) mod survey;
 pub(super) mod verdict;
 
@@ -62,6 +63,9 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     if report.kind == SourceKind::Other {
         return Err(bad_body(format!("kind must be one of {}", SourceKind::WORDS.join(", "))));
     }
+    if report.mirror.is_some() && (report.kind.has_features() || is_survey) {
+        return Err(bad_body("only the kinds splunk, elastic and redis can have `mirror`"));
+    }
     let description = match (&report.licenses, &report.meters, report.problem) {
         (Some(licenses), Some(meters), _) => Some(description(licenses, meters)),
         (None, None, Some(_)) => None,
@@ -94,10 +98,19 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         sent => sent,
     };
     let previous = stored.map_or_default(|stored| Arc::clone(&stored.verdict));
-    let verdict = verdict.map(verdict::stored).filter(|new| *new != *previous);
+    let mut verdict = verdict.map(verdict::stored);
+    let mark = report.mirror.take().map(mirror::stored);
+    if let (Some(mark), Some(verdict)) = (&mark, &mut verdict) {
+        mirror::add_messages(state, &source, &reading.kind, mark, verdict);
+    }
+    let verdict = verdict.filter(|new| *new != *previous).map(Arc::new);
 
-    let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders: None };
-    call.submit(Command::Source(command), &body).await.map(|_| done())
+    let command = SourceCommand::Report { source: source.clone(), description, reading, verdict, holders: None };
+    let marking = mirror::command(&call.submit(Command::Source(command), &body).await?.view.state, source, mark);
+    if let Some(command) = marking {
+        crate::submit(&call.cx, &call.head, &call.caller().actor, None, &command).await?;
+    }
+    Ok(done())
 }
 
 /// Returns an error response if the account may only report on another source, and `None` if it may proceed. This is
@@ -162,14 +175,14 @@ pub(in crate::native) fn list(call: &Call) -> Result {
     list::response(call, total, move |view, after, limit| {
         let later = view.state.sources.iter().filter(|(name, _)| after.is_none_or(|after| name.as_str() > after));
         Rows::collect(
-            later.map(|(name, one)| (name, search.is_in(name).then(|| convert(name, one, view.state.now)))),
+            later.map(|(name, one)| (name, search.is_in(name).then(|| convert(name, one, &view.state)))),
             limit,
         )
     })
 }
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    Ok(Response::ok(&source(call.path_param(0), source_in_path(call)?, call.view().state.now)))
+    Ok(Response::ok(&source(call.path_param(0), source_in_path(call)?, &call.view().state)))
 }
 
 fn source_in_path(call: &Call) -> Result<&Source> {
@@ -260,7 +273,7 @@ fn watched_license(copies: &[LicenseCopy<'_>], now: Moment) -> schema::WatchedLi
     total
 }
 
-fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
+fn source(name: &str, source: &Source, state: &State) -> schema::Source {
     let with_value = |one: &Meter| {
         let series = source.series.get(&one.name);
         schema::SourceMeter {
@@ -272,12 +285,13 @@ fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
     schema::Source {
         licenses: source.description.licenses.iter().map(license).collect(),
         meters: source.description.meters.iter().map(with_value).collect(),
-        ..without_lists(name, source, now)
+        ..without_lists(name, source, state)
     }
 }
 
 /// Describes a source for an overview, which has no use for what may be thousands of features.
-fn with_fullest_meter(name: &str, source: &Source, now: Moment) -> schema::Source {
+fn with_fullest_meter(name: &str, source: &Source, state: &State) -> schema::Source {
+    let now = state.now;
     // Among equally full meters, the largest is most likely the whole, such as a stack rather than one of its pools.
     let fullest = source.description.meters.iter().min_by_key(|one| {
         let share = current(source, one, now).map(|used| one.limit.map(|limit| fullness(used, limit)));
@@ -288,10 +302,11 @@ fn with_fullest_meter(name: &str, source: &Source, now: Moment) -> schema::Sourc
         read_at: source.series.get(&one.name).map(|series| series.at.into()),
         ..meter(one)
     });
-    schema::Source { meters: Vec::from_iter(fullest), ..without_lists(name, source, now) }
+    schema::Source { meters: Vec::from_iter(fullest), ..without_lists(name, source, state) }
 }
 
-fn without_lists(name: &str, source: &Source, now: Moment) -> schema::Source {
+fn without_lists(name: &str, source: &Source, state: &State) -> schema::Source {
+    let now = state.now;
     schema::Source {
         name: name.to_owned(),
         kind: source.kind.as_str().into(),
@@ -303,6 +318,7 @@ fn without_lists(name: &str, source: &Source, now: Moment) -> schema::Source {
         licenses: Vec::new(),
         meters: Vec::new(),
         verdict: (*source.verdict != Verdict::default()).then(|| source_verdict(&source.verdict)),
+        mirror_key: mirror::key_of(state, name, source),
     }
 }
 

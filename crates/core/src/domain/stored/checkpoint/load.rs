@@ -128,6 +128,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Notices(notices) => notices.into_iter().for_each(|notice| state.accounting.notices.insert(notice)),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
+        Chunk::Mirror(name, mirror) => Arc::make_mut(state.sources.entry(name).or_default()).mirror = mirror,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),
         Chunk::Oidc(events) => events.iter().for_each(|event| state.accounts.oidc.apply(event)),
         Chunk::Survey(name, survey) => Arc::make_mut(state.sources.entry(name).or_default()).survey = survey,

@@ -46,6 +46,7 @@ use crate::domain::seat::types::SeatType;
 use crate::domain::seat::{QueueEntry, Session, cover, evidence, sharing};
 use crate::domain::slave::Slave;
 use crate::domain::source::Source;
+use crate::domain::source::mirror::Mirror;
 use crate::domain::source::survey::LastSurvey;
 use crate::domain::source::verdict::Verdict;
 use crate::domain::state::State;
@@ -169,6 +170,8 @@ enum Chunk {
     Shortages(Vec<(LicenseId, Short)>),
     /// The ids of standbys (since rules version 19).
     Standbys(Vec<u64>),
+    /// The mirrors of a source in an earlier chunk (since rules version 20).
+    Mirror(Name, Arc<Mirror>),
 }
 
 /// The `highest_bytes` of a slave's epochs, in their order.

@@ -356,10 +356,12 @@ fn job_chunks(all: &Jobs) -> Chunks<'_> {
 
 fn source_chunks(name: &Name, source: &Arc<Source>) -> impl Iterator<Item = Chunk> {
     // The ignored fields are in `Chunk::Source`.
-    let Source { kind: _, description: _, tried: _, problem: _, read: _, series: _, verdict, survey } = &**source;
+    let Source { kind: _, description: _, tried: _, problem: _, read: _, series: _, verdict, mirror, survey } =
+        &**source;
     let verdict = (**verdict != Verdict::default()).then(|| Chunk::SourceVerdict(name.clone(), Arc::clone(verdict)));
     let survey = (**survey != LastSurvey::default()).then(|| Chunk::Survey(name.clone(), Arc::clone(survey)));
-    once(Chunk::Source(name.clone(), Arc::clone(source))).chain(verdict).chain(survey)
+    let mirror = (!mirror.signers.is_empty()).then(|| Chunk::Mirror(name.clone(), Arc::clone(mirror)));
+    once(Chunk::Source(name.clone(), Arc::clone(source))).chain(verdict).chain(survey).chain(mirror)
 }
 
 /// Splits entries into chunks of at most [`MAX_ENTRIES_PER_CHUNK`].
