@@ -49,6 +49,7 @@ pub use counter::check::{CheckedCounters, CheckedSeries, check_counters};
 pub use counter::{CounterStatus, exposition};
 pub use error::AgentError;
 pub use scan::missing::{MissingData, MissingKind};
+pub use source::mirror::{MirroredSource, Responses};
 #[doc(hidden)]
 pub use source::schedule::Schedule;
 pub use source::status::{flexnet, output as status_output, rlm};

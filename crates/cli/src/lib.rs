@@ -32,6 +32,7 @@ mod license;
 mod list;
 mod list_edit;
 mod man;
+mod mirror;
 pub mod new_credential;
 mod pool;
 pub mod print;

@@ -82,7 +82,13 @@ impl Zone {
     /// Converts a timestamp to local time in this zone.
     #[must_use]
     pub fn local(&self, at: Timestamp) -> NaiveDateTime {
-        at.0.naive_utc() + TimeDelta::seconds(self.0.to_offset(instant(at)).seconds().into())
+        at.0.naive_utc() + TimeDelta::seconds(self.offset_seconds(at).into())
+    }
+
+    /// Returns the number of seconds by which the zone is ahead of UTC at a given time.
+    #[must_use]
+    pub fn offset_seconds(&self, at: Timestamp) -> i32 {
+        self.0.to_offset(instant(at)).seconds()
     }
 
     /// Formats a timestamp as local time. The chrono format string must not refer to the zone.

@@ -1,146 +1,131 @@
-//! Follows "Mirror a Splunk license master" for a site with two stacks, five pools and 40 indexers.
+//! Follows "Mirror a Splunk license master", and then leaves the site alone for twelve weeks while Splunk changes.
 //!
-//! The mock's fields are those of Splunk's published responses. Its usage log is the ledger that the cluster must equal.
+//! Splunk's usage log is the ledger that the cluster must equal. Each day happens a few minutes before its midnight.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File, Permissions};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
 use std::sync::Arc;
 
-use jiff::{Timestamp, ToSpan as _};
+use jiff::ToSpan as _;
+use jiff::civil::{Date, date};
 use parking_lot::Mutex;
-use quartermaster_system::zone::Zone;
-use quartermaster_testkit::{MockServer, Output, Reaction, noon_zone, require};
+use quartermaster_system::zone::zone_or_utc;
+use quartermaster_testkit::{MockServer, Output, Process, require, unix_seconds, wait_for};
 use serde_json::{Value, json};
 
 use super::procedures::{block, shell};
-use crate::harness::{Cluster, vendor_client};
+use crate::harness::splunk_manager::{GB, Health, Indexer, Manager, changed, fixed_sourcetype_license, license};
+use crate::harness::{Cluster, DEFAULT_POOL, vendor_client};
 
 const PAGE: &str = "docs/guides/splunk.md";
-const DEFAULT: &str = "auto_generated_pool_enterprise";
-const FIXED_STACK: &str = "fixed-sourcetype_8D5CE731E83A7D11CF05F4FBA3465C457E53DE68FD64FB8F25E97F9D4D6A90C0";
-const GB: u64 = 1 << 30;
+const ZONE: &str = "Europe/Berlin";
+/// Summer time begins during the twelve weeks.
+const FIRST_DAY: Date = date(2029, 2, 1);
 
-struct Indexer {
-    guid: String,
-    label: String,
-    pool: &'static str,
-    /// False if it is in its pool through `*` or `pool_suggestion`.
-    is_listed: bool,
+/// Returns a time on a day of the story, in seconds.
+fn second(day: i64, hour: i8, minute: i8) -> i64 {
+    let time = (FIRST_DAY + day.days()).at(hour, minute, 0, 0);
+    zone_or_utc(ZONE).to_timestamp(time).expect("a valid time").as_second()
 }
 
-impl Indexer {
-    fn new(number: usize, label: usize, pool: &'static str, is_listed: bool) -> Indexer {
-        Indexer {
-            guid: format!("5E0C7A{number:02}-91B4-4D2F-A3C8-7F61D09B42EA"),
-            label: format!("idx-{label}"),
-            pool,
-            is_listed,
+/// Makes the change that Splunk's administrator makes at noon of a day. Returns a pool that is gone, and its successor.
+fn change(splunk: &mut Manager, day: i64) -> Option<[&'static str; 2]> {
+    let remove = |splunk: &mut Manager, label: &str| splunk.licenses.retain(|license| license["label"] != label);
+    match day {
+        5 => {
+            splunk.pools.insert("Lab", Some(10));
+            splunk.indexers[0].pool = "Lab";
         }
+        10 => _ = splunk.pools.insert("shop", Some(15)),
+        14 => splunk.licenses.push(changed(license("Growth", 50), &json!({"expiration_time": second(62, 6, 0)}))),
+        18 => return Some(["web", "online"]),
+        25 => splunk.indexers[2] = Indexer { label: "idx-2".to_owned(), ..Indexer::new(52, "shop") },
+        30 => {
+            remove(splunk, "Main");
+            splunk.licenses.push(license("Exchanged", 100));
+        }
+        35 => splunk.health = Health::Down,
+        // This pool is too small for one day, so Splunk counts a warning too.
+        42 => _ = splunk.pools.insert("Lab", Some(5)),
+        43 => _ = splunk.pools.insert("Lab", Some(10)),
+        47 => return Some(["shop", "store"]),
+        52 => splunk.health = Health::Reinstalled,
+        37 | 54 => splunk.health = Health::Up,
+        58 => return Some(["Lab", DEFAULT_POOL]),
+        60 => splunk.licenses.push(changed(license("Renewal", 50), &json!({"creation_time": second(62, 6, 0)}))),
+        70 => remove(splunk, "Growth"),
+        76 => remove(splunk, "Renewal"),
+        _ => {}
     }
-}
-
-/// Returns Splunk's response with one of its lists. Every indexer is in both stacks.
-fn response(list: &str, indexers: &[Indexer]) -> Value {
-    let fixed_pool = format!("auto_generated_pool_{FIXED_STACK}");
-    let license = |hash: &str, kind: &str, stack: &str, gb: u64, sourcetypes: &[&str]| {
-        json!({"name": hash.repeat(32), "content": {
-            "creation_time": 1_704_067_200, "expiration_time": 4_102_444_799_u64, "features": ["Auth", "LocalSearch"],
-            "group_id": "Enterprise", "label": format!("{kind} license"), "license_hash": hash.repeat(32), "max_violations": 5,
-            "quota": gb * GB, "sourcetypes": sourcetypes, "stack_id": stack, "status": "VALID", "type": kind, "window_period": 30,
-        }})
-    };
-    let pool = |name: &str, stack: &str, quota: Value| {
-        let listed = indexers.iter().filter(|indexer| indexer.pool == name && indexer.is_listed);
-        let members = if quota == "MAX" { vec!["*"] } else { listed.map(|indexer| indexer.guid.as_str()).collect() };
-        json!({"name": name, "content": {
-            "description": format!("about {name}"), "eai:acl": null, "is_unlimited": false, "peers": members,
-            "peers_usage_bytes": null, "quota": quota, "slaves": members, "slaves_usage_bytes": null, "stack_id": stack,
-            "used_bytes": 0,
-        }})
-    };
-    let peer = |indexer: &Indexer| {
-        let suggestion = (!indexer.is_listed && indexer.pool != DEFAULT).then_some(indexer.pool);
-        json!({"name": indexer.guid, "content": {
-            "active_pool_ids": [indexer.pool, fixed_pool], "eai:acl": null, "label": indexer.label,
-            "pool_ids": [indexer.pool, fixed_pool, "auto_generated_pool_forwarder", "auto_generated_pool_free"],
-            "pool_suggestion": suggestion, "stack_ids": ["enterprise", FIXED_STACK, "forwarder", "free"], "warning_count": 0,
-        }})
-    };
-
-    let entries = match list {
-        "licenses" => vec![
-            license("A1", "enterprise", "enterprise", 500, &[]),
-            license("B2", "fixed-sourcetype", FIXED_STACK, 50, &["dns"]),
-        ],
-        "pools" => vec![
-            pool(DEFAULT, "enterprise", "MAX".into()),
-            pool(&fixed_pool, FIXED_STACK, "MAX".into()),
-            pool("auto_generated_pool_forwarder", "forwarder", "MAX".into()),
-            pool("auto_generated_pool_free", "free", "MAX".into()),
-            pool("Lab", "enterprise", (50 * GB).into()),
-            pool("shop", "enterprise", (100 * GB).into()),
-            pool("web", "enterprise", (200 * GB).into()),
-        ],
-        _ => indexers.iter().map(peer).collect(),
-    };
-    json!({"entry": entries, "paging": {"total": entries.len(), "perPage": 10_000_000, "offset": 0}, "messages": []})
+    None
 }
 
 struct Site {
     cluster: Cluster,
-    splunk: MockServer,
-    indexers: Arc<Mutex<Vec<Indexer>>>,
-    zone: String,
-    /// The bytes in the log, by day, and by pool or GUID.
-    ledger: BTreeMap<String, BTreeMap<String, u64>>,
+    splunk: Arc<Mutex<Manager>>,
+    server: MockServer,
+    clock_offset: String,
+    /// The bytes in the log, by day and pool.
+    ledger: BTreeMap<i64, BTreeMap<&'static str, u64>>,
 }
 
 impl Site {
-    /// Starts Splunk, and a cluster that was formed three days ago.
+    /// Starts Splunk, and a cluster that was formed three days before the first.
     fn start() -> Site {
-        let (mut cluster, zone) = (Cluster::empty(), noon_zone());
+        let mut splunk = Manager::new(ZONE);
+        splunk.licenses.push(fixed_sourcetype_license());
+        splunk.pools.extend([("web", Some(40)), ("shop", Some(20))]);
+        splunk.indexers =
+            (0..12).map(|number| Indexer::new(number, [DEFAULT_POOL, "web", "shop"][number % 3])).collect();
+        let (splunk, server) = splunk.serve();
+
+        let clock_offset = format!("{:+}", second(-3, 1, 0) - unix_seconds().cast_signed());
+        let mut cluster = Cluster::empty();
         let node = cluster.new_node("n1");
         let init =
-            format!("cluster init --name eu-1 --operator-dir operator --zone {zone} --admin-password-file password");
-        cluster.anonymous(&init).args(node.setup_flags()).clock_offset("-3d").run().succeeds();
+            format!("cluster init --name eu-1 --operator-dir operator --zone {ZONE} --admin-password-file password");
+        cluster.anonymous(&init).args(node.setup_flags()).clock_offset(&clock_offset).run().succeeds();
         cluster.nodes.push(node);
-        cluster.set_clock_offset("-3d");
-        cluster.restart(0);
-        cluster.set_clock_offset("+0");
+        cluster.set_clock_offset(&clock_offset);
         cluster.restart(0);
 
-        let pools = ["web", "shop", "Lab", DEFAULT];
-        let indexers = (1..=40).map(|number| Indexer::new(number, number, pools[number % 4], number % 4 != 3));
-        let indexers = Arc::new(Mutex::new(Vec::from_iter(indexers)));
-        let shared = Arc::clone(&indexers);
-        let splunk = MockServer::start(move |request| {
-            let list = request.target.trim_start_matches("/services/licenser/").split('?').next().unwrap_or_default();
-            Reaction::respond(200, response(list, &shared.lock()).to_string())
-        });
-
-        let mut site = Site { cluster, splunk, indexers, zone, ledger: BTreeMap::new() };
+        let mut site = Site { cluster, splunk, server, clock_offset, ledger: BTreeMap::new() };
         let login = "quartermaster login --addr https://n1.example:8089 --user admin --password-file password";
-        site.run(&format!("touch .netrc; mkdir bin; {login}; quartermaster token create --out test.token")).succeeds();
+        site.run(&format!("echo secret > splunk.token; {login}; quartermaster token create --out test.token"))
+            .succeeds();
         site.cluster.token = fs::read_to_string(site.cluster.path("test.token")).unwrap().trim().to_owned();
+        site.begin(0);
         site
+    }
+
+    /// Moves all clocks to the end of a day.
+    fn begin(&mut self, day: i64) {
+        let offset = second(day, 23, 51) - unix_seconds().cast_signed();
+        self.splunk.lock().clock_offset = offset;
+        self.splunk.lock().used.clear();
+        self.clock_offset = format!("{offset:+}");
+        self.cluster.set_clock_offset(&self.clock_offset);
+
+        wait_for("the cluster begins the day", || {
+            let view = self.cluster.view(0);
+            if view["day"] == (FIRST_DAY + day.days()).to_string() { Ok(()) } else { Err(view["time"].to_string()) }
+        });
     }
 
     fn localize(&self, text: &str) -> String {
         let text = text.replace(r#", "https://n2.example:8089", "https://n3.example:8089""#, "");
         text.replace("https://n1.example:8089", &self.cluster.nodes[0].url())
-            .replace("https://splunk.example:8089", &self.splunk.url)
-            .replace("Europe/Berlin", &self.zone)
+            .replace("https://splunk.example:8089", &self.server.url)
+            .replace("certificate_sha256 = \"3A:C1:…\"", "")
             .replace("ca = \"/etc/quartermaster/ca.pem\"", "")
             .replace("/etc/quartermaster/", "")
-            .replace("/var/lib/", "")
             .replace("/opt/splunk/var/log/splunk/", "")
     }
 
     fn run(&self, script: &str) -> Output {
-        let script = format!("PATH=$PATH:$PWD/bin\n{}", self.localize(script));
-        shell(&self.cluster, &script).env("HOME", self.cluster.path("")).env("TZ", &self.zone).run()
+        shell(&self.cluster, &self.localize(script)).env("TZ", ZONE).clock_offset(&self.clock_offset).run()
     }
 
     fn follow(&self, words: &str) -> Output {
@@ -149,118 +134,180 @@ impl Site {
         output
     }
 
-    /// Runs the crontab's line, and returns what cron would mail.
-    fn cron(&self) -> String {
-        let crontab = block(PAGE, "0 * * * *");
-        let variables =
-            crontab.lines().filter(|line| line.starts_with("QUARTERMASTER_")).map(|line| format!("export {line}\n"));
-        let command = crontab.split_once("0 * * * * ").expect("a command").1.trim();
-        self.run(&format!("{}{command} || true", variables.collect::<String>())).succeeds().text()
+    /// Writes the configuration of the mirror or the reporter, which run on different hosts.
+    fn configure(&self, agent: &str, words: &str) {
+        let config = self.localize(&block(PAGE, words)).replace("/var/lib/quartermaster-agent", agent);
+        fs::write(self.cluster.path(&format!("{agent}.toml")), config).unwrap();
     }
 
-    /// Logs some usage of the selected indexers. Returns after the agent has reported it.
-    fn log(&mut self, days_ago: &[i64], is_selected: impl Fn(&Indexer) -> bool) {
+    fn run_agent(&self, agent: &str) -> Output {
+        self.cluster.anonymous(&format!("agent --config {agent}.toml --once")).clock_offset(&self.clock_offset).run()
+    }
+
+    /// Logs half a day's usage of every indexer.
+    fn log(&mut self, day: i64, hour: i8) {
         let mut log = File::options().create(true).append(true).open(self.cluster.path("license_usage.log")).unwrap();
-        for days in days_ago {
-            let time = Timestamp::now() - (24 * days).hours();
-            let millis = time.as_millisecond().unsigned_abs();
-            let day = Zone::named(&self.zone).format(quartermaster_types::api::Timestamp::from_millis(millis), "%F");
-            for (indexer, size) in self.indexers.lock().iter().zip(1..).filter(|(indexer, _)| is_selected(indexer)) {
-                let Indexer { guid, pool, .. } = indexer;
-                let bytes = size * 1_000_003 + days.unsigned_abs();
-                let (sourcetype, logged_pool) = if size == 8 {
-                    ("dns", format!("auto_generated_pool_{FIXED_STACK}"))
-                } else {
-                    ("app", (*pool).to_owned())
-                };
-                let time_text = time.strftime("%m-%d-%Y %H:%M:%S%.3f +0000");
-                let series = format!(
-                    r#"s="/var/log/a" st="{sourcetype}" h="h{size}" o="" idx="main" i="{guid}" pool="{logged_pool}""#
-                );
-                writeln!(log, "{time_text} INFO  LicenseUsage - type=Usage {series} b={bytes} poolsz=53687091200")
-                    .unwrap();
+        let time = jiff::Timestamp::from_second(second(day, hour, 0)).unwrap().strftime("%m-%d-%Y %H:%M:%S%.3f +0000");
+        let mut splunk = self.splunk.lock();
+        for (Indexer { guid, pool, .. }, number) in splunk.indexers.clone().into_iter().zip(0..) {
+            let bytes = if number % 3 == 2 { 3 * GB / 2 } else { 15 * GB / 4 } - 1_000 * number - day.unsigned_abs();
+            let series = format!(r#"s="/var/log/a" st="app" h="h{number}" o="" idx="main" i="{guid}" pool="{pool}""#);
+            writeln!(log, "{time} INFO  LicenseUsage - type=Usage {series} b={bytes} poolsz=53687091200").unwrap();
 
-                for key in [guid.as_str(), pool] {
-                    *self.ledger.entry(day.clone()).or_default().entry(key.to_owned()).or_default() += bytes;
-                }
-            }
+            *splunk.used.entry(pool).or_default() += bytes;
+            *self.ledger.entry(day).or_default().entry(pool).or_default() += bytes;
         }
-        self.run("quartermaster agent --config agent.toml --once").succeeds();
     }
 
-    fn billed(&self, day: &str) -> BTreeMap<String, u64> {
-        let rows = ["pool", "slave"]
-            .map(|by| self.cluster.get(0, &format!("/api/v1/usage/totals?by={by}&from={day}&to={day}&limit=100")));
-        let rows = rows.iter().flat_map(|rows| rows["rows"].as_array().expect("a list"));
-        rows.map(|row| (row["name"].as_str().unwrap().to_owned(), row["used_bytes"].as_u64().unwrap())).collect()
+    /// Lives through a day. Returns the pools whose quotas differ from Splunk's until midnight, with those quotas.
+    fn live(&mut self, day: i64) -> BTreeMap<&'static str, u64> {
+        self.begin(day);
+        if day % 7 == 0 {
+            fs::rename(self.cluster.path("license_usage.log"), self.cluster.path("license_usage.log.1")).unwrap();
+        }
+
+        self.log(day, 9);
+        let mut quotas = BTreeMap::new();
+        if [5, 18, 25, 47, 58].contains(&day) {
+            // Indexers move today, so the morning's usage must arrive before that.
+            self.run_agent("mirror").succeeds();
+            self.run_agent("reporter").succeeds();
+        }
+        let gone = change(&mut self.splunk.lock(), day);
+        if let Some([old, new]) = gone {
+            let mut splunk = self.splunk.lock();
+            splunk.replace_pool(old, new);
+            quotas.insert(old, splunk.used[old]);
+            quotas.extend(splunk.pools[new].map(|gb| (new, gb * GB - splunk.used[old])));
+        }
+        self.log(day, 15);
+
+        let mirrored = self.run_agent("mirror");
+        assert_eq!(mirrored.is_success(), self.splunk.lock().health == Health::Up, "day {day}: {}", mirrored.text());
+        self.run_agent("reporter").succeeds();
+        quotas
     }
 
-    /// Returns the audit records that people and scripts have caused.
-    fn changes(&self) -> usize {
-        let records = self.cluster.run("journal tail --audit --after 0 -o json").succeeds().text();
-        records.lines().filter(|record| ["\"admin\"", "\"mirror\""].iter().any(|user| record.contains(user))).count()
+    /// Compares what Splunk's SDK reads from the cluster with the server.
+    fn compare(&self, sdk: &mut Process, day: i64, own_quotas: &BTreeMap<&str, u64>) {
+        sdk.write_line("read");
+        let served: Value = serde_json::from_str(&sdk.read_line()).unwrap();
+        let splunk = self.splunk.lock();
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_lowercase);
+
+        let terms =
+            |license: &Value| ["label", "quota", "stack_id", "expiration_time"].map(|field| text(&license[field]));
+        let paid =
+            served["licenses"].as_object().unwrap().values().filter(|license| license["group_id"] == "Enterprise");
+        let expected = BTreeSet::from_iter(splunk.licenses.iter().map(terms));
+        assert_eq!(BTreeSet::from_iter(paid.map(terms)), expected, "day {day}");
+
+        let pools = served["pools"].as_object().unwrap();
+        assert!(splunk.pools.keys().all(|name| pools.contains_key(*name)), "day {day}: {pools:?}");
+        for (name, pool) in pools.iter().filter(|(_, pool)| pool["stack_id"] == "enterprise") {
+            let quota = match (own_quotas.get(name.as_str()), splunk.pools.get(name.as_str())) {
+                (Some(bytes), _) => bytes.to_string(),
+                (None, Some(gb)) => gb.map_or("max".to_owned(), |gb| (gb * GB).to_string()),
+                (None, None) => "0".to_owned(),
+            };
+            assert_eq!(text(&pool["quota"]), quota, "pool {name} on day {day}");
+        }
+
+        // An indexer gets its label in the first run of the mirror after its first report.
+        for Indexer { guid, label, pool } in splunk.indexers.iter().filter(|_| day != 25) {
+            let peer = &served["peers"][guid];
+            let is_in_pool = peer["active_pool_ids"].as_array().unwrap().contains(&json!(pool));
+            assert!(is_in_pool && peer["label"] == *label, "day {day}: {peer}");
+        }
+    }
+
+    fn billed(&self, day: i64) -> Value {
+        let day = FIRST_DAY + day.days();
+        let totals = self.cluster.get(0, &format!("/api/v1/usage/totals?by=pool&from={day}&to={day}"));
+        let rows = totals["rows"].as_array().expect("a list").iter();
+        Value::from_iter(rows.map(|row| (row["name"].as_str().unwrap(), row["used_bytes"].clone())))
+    }
+
+    /// Returns the pools and days that have a warning, and the texts of the warnings about the mirror or a full pool.
+    fn warnings(&self) -> (Vec<String>, Vec<String>) {
+        let [pools, attention] = ["pools", "attention"].map(|list| self.cluster.get(0, &format!("/api/v1/{list}")));
+        let days = pools["items"].as_array().unwrap().iter().flat_map(|pool| {
+            let days = pool["warning_days"].as_array().unwrap().iter();
+            days.map(|day| format!("{} {}", pool["name"].as_str().unwrap(), day.as_str().unwrap()))
+        });
+        let items = attention["items"].as_array().unwrap().iter().filter(|item| {
+            item["kind"] == "mirror_differs" || (item["kind"] == "pool_runs_out" && item["severity"] != "INFO")
+        });
+        (days.collect(), items.map(|item| item["text"].as_str().unwrap().to_owned()).collect())
+    }
+
+    /// Returns the audit records of the mirror's own writes.
+    fn changes(&self) -> Vec<Value> {
+        let records =
+            self.run("quartermaster journal tail --audit --after 0 --actor mirror -o json").succeeds().stdout();
+        let records = records.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        records.filter(|record| record["command"] != "describe_source").collect()
     }
 }
 
 #[test]
-fn a_splunk_site_is_mirrored_without_a_warning() {
-    require!(Faketime, Program("curl"), Library("splunk-sdk-3.0.1"));
+fn a_splunk_site_is_mirrored_for_twelve_weeks_without_an_administrator() {
+    require!(Faketime, Library("splunk-sdk-3.0.1"));
 
     let mut site = Site::start();
     site.follow("settings set --zone");
-    site.follow("for list in");
-    site.run("quartermaster pool import pools.json peers.json --dry-run").succeeds().prints("create");
-    site.follow("pool import pools.json").prints("built-in stacks: forwarder, free").prints("no enterprise pool takes");
+    site.follow("license keygen");
+    site.configure("mirror", "mirror_key");
+    site.run("quartermaster source check --config mirror.toml").succeeds().prints("mirror: ok, 2 changes to make");
+    site.run_agent("mirror").succeeds();
+
     site.follow("user create splunk-agent");
-    fs::write(site.cluster.path("agent.toml"), site.localize(&block(PAGE, "[[watch]]"))).unwrap();
-    site.log(&[3, 2, 1, 0], |_| true);
-
-    site.follow("role put mirror");
-    let script = site.cluster.path("bin/mirror_splunk");
-    fs::write(&script, site.localize(&block(PAGE, "#!/bin/bash"))).unwrap();
-    fs::set_permissions(&script, Permissions::from_mode(0o755)).unwrap();
-    assert!(site.cron().contains("applied 40 steps"));
-
-    // One indexer is rebuilt, and a new one suggests its pool. Both are imported before they report.
-    site.indexers.lock()[3] = Indexer::new(51, 4, "web", true);
-    site.indexers.lock().push(Indexer::new(52, 52, "shop", false));
-    assert!(site.cron().contains("applied 2 steps"));
-    site.log(&[0], |_| true);
-
-    // Another one reports before the import.
-    site.indexers.lock().push(Indexer::new(53, 41, "web", true));
-    site.log(&[0], |indexer| indexer.label == "idx-41");
-    assert!(site.cron().contains("applied 4 steps"));
-    site.follow("--move-to web");
-
-    for (day, expected) in &site.ledger {
-        assert_eq!(&site.billed(day), expected, "{day}");
+    site.configure("reporter", "[[watch]]");
+    for day in -2..=0 {
+        site.splunk.lock().used.clear();
+        site.log(day, 9);
     }
-    let yesterday = site.ledger.values().nth_back(1).expect("four days");
-    site.follow("quartermaster statement").prints(&yesterday["web"].to_string()).prints(&yesterday["Lab"].to_string());
-    site.cluster.run("backup save saved").succeeds();
+    site.run_agent("reporter").succeeds();
+    site.follow("quartermaster statement").prints(&site.ledger[&-1]["web"].to_string());
+
+    // The second run names the indexers, and the third has nothing to write.
+    site.run_agent("mirror").succeeds();
+    let changes = site.changes();
+    site.run_agent("mirror").succeeds();
+    assert_eq!(site.changes(), changes);
+    site.run("quartermaster backup save saved").succeeds();
     // The free space of this machine is not part of the site.
-    site.cluster.run("status --check --ignore disk_nearly_full").succeeds();
-    assert_eq!(site.cluster.get(0, "/services/licenser/messages?output_mode=json")["entry"], json!([]));
+    site.run("quartermaster status --check --ignore disk_nearly_full").succeeds();
 
-    let [pools, peers] = ["pools", "peers"].map(|list| response(list, &site.indexers.lock()).to_string());
-    vendor_client::run(
-        "splunk-sdk-3.0.1",
-        "splunk_mirror.py",
-        &site.cluster,
-        &[("QM_POOLS", &pools), ("QM_PEERS", &peers)],
-    );
+    let mut sdk =
+        vendor_client::command("splunk-sdk-3.0.1", "splunk_mirror.py", &site.cluster).stdin(Stdio::piped()).spawn();
+    let mut splunks_warnings = Vec::new();
+    for day in 1..=84 {
+        let own_quotas = site.live(day);
+        site.compare(&mut sdk, day, &own_quotas);
+        assert_eq!(site.billed(day), json!(site.ledger[&day]), "day {day}");
 
-    // A second run changes nothing, and neither does one with a broken file.
-    let before = site.changes();
-    assert_eq!(site.cron(), "");
-    for words in ["for list in", "pool import pools.json"] {
-        site.follow(words);
+        let (warned_days, items) = site.warnings();
+        assert!(warned_days.iter().all(|one| splunks_warnings.contains(one)), "day {day}: {warned_days:?}");
+        let splunk = site.splunk.lock();
+        let is_expected = match splunk.health {
+            Health::Reinstalled => items.len() == 1 && items[0].contains("the server has no paid license"),
+            _ => items.is_empty(),
+        };
+        assert!(is_expected, "day {day}: {items:?}");
+
+        let over = splunk.pools.keys().filter(|pool| splunk.used[*pool] > splunk.effective_quota(pool));
+        splunks_warnings.extend(over.map(|pool| format!("{pool} {}", FIRST_DAY + day.days())));
+        if day == 43 {
+            assert_eq!(warned_days, ["Lab 2029-03-15"]);
+        }
     }
-    site.indexers.lock()[0].pool = "web";
-    site.follow("for list in");
-    site.run("head -c 900 peers.json > cut.json; quartermaster pool import pools.json cut.json")
-        .exits(2)
-        .prints("truncated");
-    assert_eq!(site.changes(), before);
+
+    let changes = site.changes();
+    assert!(
+        changes
+            .iter()
+            .all(|record| record["outcome"] == "done" && record["origin"]["reason"] == "mirror of source splunk"),
+        "{changes:?}"
+    );
 }

@@ -14,6 +14,11 @@ use crate::harness::{ADMIN, Cluster, PASSWORD};
 /// The script receives `QM_URLS` (comma-separated), `QM_USER` and `QM_PASSWORD`, and checks the responses itself.
 #[track_caller]
 pub(crate) fn run(package: &'static str, script: &str, cluster: &Cluster, environment: &[(&str, &str)]) {
+    command(package, script, cluster).envs(environment).run().succeeds();
+}
+
+/// Returns the command that [`run`] runs.
+pub(crate) fn command(package: &'static str, script: &str, cluster: &Cluster) -> Command {
     let library = client_library(package);
     let interpreter = if package.starts_with("js-") {
         Command::new("node").env("NODE_PATH", library.join("node_modules"))
@@ -27,7 +32,4 @@ pub(crate) fn run(package: &'static str, script: &str, cluster: &Cluster, enviro
         .env("QM_URLS", urls.join(","))
         .env("QM_USER", ADMIN)
         .env("QM_PASSWORD", PASSWORD)
-        .envs(environment)
-        .run()
-        .succeeds();
 }

@@ -32,6 +32,7 @@ use crate::machine::{blocking, now_ms, random};
 use crate::meter::sending::{Batch, ResponseOutcome};
 use crate::meter::{MeasureResult, Meter};
 use crate::send::{Connection, login};
+use crate::source::mirror::MirroredSource;
 use crate::source::{Reader, watch};
 use crate::spool::disk::Disk;
 
@@ -120,6 +121,16 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     #[cfg(test)]
     pub(crate) fn limit_unpacking(&self, limits: crate::scan::archives::Limits) {
         self.meter.lock().limit_unpacking(limits);
+    }
+
+    /// Returns the sources that have a `mirror_key`. The caller runs their mirrors.
+    pub fn mirrored_sources(&self) -> impl Iterator<Item = Arc<MirroredSource>> {
+        self.sources.iter().filter_map(|reader| reader.mirror.clone())
+    }
+
+    /// Reads those sources, so that their mirrors can run before [`Agent::once`] reports the results.
+    pub async fn read_mirrored_sources(&self) {
+        watch::once_for_mirrors(&self.sources, &self.disk, &self.connection).await;
     }
 
     /// Measures and reports until `stop` completes, then does both once more.

@@ -49,6 +49,9 @@ with_connection_keys! {
         /// The time zone of the server's clock, in which its license day and a license's last day end. [default: UTC,
         /// but required for `splunk`]
         pub zone: Option<String>,
+        /// For `splunk`, `elastic` and `redis`: the private key with which the agent mirrors the server.
+        /// [default: the server is only monitored]
+        pub mirror_key: Option<PathBuf>,
     }
 }
 
@@ -59,6 +62,7 @@ pub struct SourceConfig {
     pub(crate) kind: SourceKind,
     pub(crate) access: Access,
     pub(crate) zone: Option<TimeZone>,
+    pub(crate) mirror_key: Option<PathBuf>,
 }
 
 /// The way in which a source is read.
@@ -120,7 +124,8 @@ impl SourceSettings {
             }
             None => return Err("url is required".to_owned()),
         };
-        Ok(SourceConfig { name: self.name.clone(), kind: self.kind, access, zone: self.zone()? })
+        let mirror_key = self.mirror_key.clone();
+        Ok(SourceConfig { name: self.name.clone(), kind: self.kind, access, zone: self.zone()?, mirror_key })
     }
 
     /// Returns the first key that is set and only applies to an HTTP API.
@@ -136,6 +141,7 @@ impl SourceSettings {
             ("user", self.user.is_some()),
             ("password_file", self.password_file.is_some()),
             ("token_file", self.token_file.is_some()),
+            ("mirror_key", self.mirror_key.is_some()),
         ])
     }
 

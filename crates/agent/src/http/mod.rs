@@ -61,7 +61,7 @@ fn client(transport: &Transport) -> Result<reqwest::Client, String> {
 }
 
 /// A server and the client that connects to it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Endpoint {
     config: EndpointConfig,
     client: reqwest::Client,

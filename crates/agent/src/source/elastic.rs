@@ -10,7 +10,7 @@ use super::found::Findings;
 use super::shape::Shape;
 use crate::http::ReadError;
 
-const PERMISSION: &str = "the cluster privilege monitor";
+pub(super) const PERMISSION: &str = "the cluster privilege monitor";
 /// The amount of memory that one resource unit covers.
 const RESOURCE_UNIT_BYTES: u64 = 64 << 30;
 const RESOURCE_UNITS: &str = "resource units";
@@ -35,7 +35,7 @@ const NODES: Shape = Shape::Object(&[], &[("_nodes", Shape::Object(&["total"], &
 
 /// Reads the license, and then the usage that it limits. A license limits either resource units or nodes.
 pub(super) async fn read(server: Server<'_>) -> Result<Findings, ReadError> {
-    let response = license(server).await?;
+    let response = license(|path| server.get(path, PERMISSION, LICENSE)).await?;
     let license = &response["license"];
     let (id, kind) = text(&license["uid"]).zip(text(&license["type"])).ok_or_else(|| missing("license"))?;
     let time = |field: &str| number(&license[field]).map(Timestamp::from_millis);
@@ -88,13 +88,14 @@ async fn count_licensed_nodes(server: Server<'_>, findings: &mut Findings) -> Op
     }
 }
 
-async fn license(server: Server<'_>) -> Result<Value, ReadError> {
+/// Requests the license with `get`, which takes a path.
+pub(super) async fn license<T, F: Future<Output = Result<T, ReadError>>>(
+    get: impl Fn(&'static str) -> F,
+) -> Result<T, ReadError> {
     // Without this parameter, version 7 shows an enterprise license as platinum. Versions before 7.6 reject it with
     // status 400. No other error may lead to the second request, or the license would appear to change.
-    let response = match server.get("_license?accept_enterprise=true", PERMISSION, LICENSE).await {
-        Err(ReadError { status: Some(StatusCode::BAD_REQUEST), .. }) => {
-            server.get("_license", PERMISSION, LICENSE).await
-        }
+    let response = match get("_license?accept_enterprise=true").await {
+        Err(ReadError { status: Some(StatusCode::BAD_REQUEST), .. }) => get("_license").await,
         other => other,
     };
     response.map_err(|failure| match failure.status {

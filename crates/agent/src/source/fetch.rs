@@ -9,6 +9,8 @@ use crate::http::{Endpoint, ReadError};
 
 /// Maximum size of a response. A Splunk pool lists about 100 bytes for each of its indexers.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
+/// The same for a response that is mirrored. Splunk's list of indexers has about 1 KB for each.
+const MAX_WHOLE_BYTES: usize = 64 << 20;
 
 /// One address of a source. All requests of a reading use the same one.
 #[derive(Debug, Clone, Copy)]
@@ -21,11 +23,26 @@ impl Server<'_> {
     /// Returns what `shape` keeps of the JSON at a path below the URL. The path may have a query. `permission` is what
     /// the server requires for it.
     pub(super) async fn get(self, path: &str, permission: &str, shape: Shape) -> Result<Value, ReadError> {
+        self.fetch(path, permission, MAX_RESPONSE_BYTES, |body| shape.parse(&body).ok()).await
+    }
+
+    /// Like [`Server::get`], but returns the whole response.
+    pub(super) async fn get_text(self, path: &str, permission: &str) -> Result<String, ReadError> {
+        self.fetch(path, permission, MAX_WHOLE_BYTES, |body| String::from_utf8(body).ok()).await
+    }
+
+    async fn fetch<T>(
+        self,
+        path: &str,
+        permission: &str,
+        max_bytes: usize,
+        parse: impl FnOnce(Vec<u8>) -> Option<T>,
+    ) -> Result<T, ReadError> {
         let fetch = async {
             let url = Url::parse(&format!("{}/{path}", self.url.as_str().trim_end_matches('/')));
             let url = url.map_err(|error| ReadError::new(Problem::Error, error.to_string()))?;
-            let body = self.endpoint.get(&url, "application/json", MAX_RESPONSE_BYTES).await?;
-            shape.parse(&body).map_err(|_cause| ReadError::new(Problem::Unreadable, "the response is not valid JSON"))
+            let body = self.endpoint.get(&url, "application/json", max_bytes).await?;
+            parse(body).ok_or_else(|| ReadError::new(Problem::Unreadable, "the response is not valid JSON"))
         };
 
         fetch.await.map_err(|failure| {

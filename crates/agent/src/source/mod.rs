@@ -9,6 +9,7 @@ mod elastic;
 mod fetch;
 mod fields;
 mod found;
+pub(crate) mod mirror;
 mod redis;
 pub(crate) mod schedule;
 mod shape;
@@ -17,6 +18,7 @@ pub(crate) mod status;
 pub(crate) mod watch;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -32,6 +34,7 @@ use tokio::time::{Instant, timeout};
 
 use self::fetch::Server;
 use self::found::Findings;
+use self::mirror::MirroredSource;
 use self::status::StatusProgram;
 use crate::config::endpoint::EndpointConfig;
 use crate::config::source::{Access, SourceConfig, SourceSettings, decide};
@@ -63,6 +66,8 @@ pub struct CheckedSource {
     pub why: String,
     /// The lines of a status program that were not understood. They are never sent, because they may name users.
     pub unclear: Vec<String>,
+    /// Present if the source has a `mirror_key`.
+    pub mirror: Option<Arc<MirroredSource>>,
 }
 
 impl CheckedSource {
@@ -83,6 +88,7 @@ impl CheckedSource {
 pub(crate) struct Reader {
     config: SourceConfig,
     method: Method,
+    pub(crate) mirror: Option<Arc<MirroredSource>>,
 }
 
 #[derive(Debug)]
@@ -104,15 +110,17 @@ impl Reader {
     pub(crate) fn all(sources: Vec<SourceConfig>) -> Result<Vec<Reader>, AgentError> {
         let mut clients = Clients::default();
         let reader = |config: SourceConfig| {
+            let mut mirror = None;
             let method = match config.access.clone() {
                 Access::Program(program) => Method::Program(Box::new(StatusProgram::new(config.kind, program))),
                 Access::Http(http) => {
                     let invalid = |reason| AgentError::config(format!("source {}: {reason}", config.name));
                     let endpoint = clients.endpoint(EndpointConfig::clone(&http)).map_err(invalid)?;
+                    mirror = MirroredSource::new(&config, &endpoint).map(Arc::new);
                     Method::Http(Box::new(Api { config: *http, endpoint, preferred: AtomicUsize::new(0) }))
                 }
             };
-            Ok(Reader { config, method })
+            Ok(Reader { config, method, mirror })
         };
         sources.into_iter().map(reader).collect()
     }
@@ -130,6 +138,17 @@ impl Reader {
         match result {
             Ok(findings) => self.build_report(findings, Timestamp::now()),
             Err(failure) => self.build_failure_report(failure),
+        }
+    }
+
+    /// Wakes the source's mirror, if this reading shows that the server's licenses can be fetched.
+    fn offer_to_mirror(&self, reading: &SourceReading) {
+        let is_refused = matches!(reading.problem, Some(SourceProblem::NotManager | SourceProblem::Unauthorized));
+        if let (Some(mirror), Method::Http(api)) = (&self.mirror, &self.method)
+            && reading.licenses.is_some()
+            && !is_refused
+        {
+            mirror.offer(api.config.urls[api.preferred.load(Ordering::Relaxed)].clone());
         }
     }
 
@@ -216,7 +235,7 @@ impl Reader {
         let mut report = SourceReading::new(report, verdict);
         report.holders = holders;
         report.survey = survey;
-        CheckedSource { name: self.config.name.clone(), report, why: reason, unclear }
+        CheckedSource { name: self.config.name.clone(), report, why: reason, unclear, mirror: self.mirror.clone() }
     }
 
     /// Builds the report for a source that could not be read.
@@ -232,6 +251,7 @@ impl Reader {
             report: SourceReading::new(report, is_peer.then(Default::default)),
             why: reason,
             unclear: Vec::new(),
+            mirror: self.mirror.clone(),
         }
     }
 }
@@ -278,8 +298,13 @@ fn within_limits(findings: Findings, max: usize) -> Result<Findings, ReadError> 
 /// Fails if their settings are wrong.
 pub async fn check_sources(sources: Vec<SourceSettings>) -> Result<Vec<CheckedSource>, AgentError> {
     let readers = Reader::all(decide(sources)?)?;
+    let read = async |reader: &Reader| {
+        let read = reader.read().await;
+        reader.offer_to_mirror(&read.report);
+        read
+    };
     let mut checked: Vec<CheckedSource> =
-        stream::iter(&readers).map(Reader::read).buffer_unordered(MAX_CONCURRENT_READS).collect().await;
+        stream::iter(&readers).map(read).buffer_unordered(MAX_CONCURRENT_READS).collect().await;
     checked.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(checked)
 }

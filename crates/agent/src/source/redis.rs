@@ -11,6 +11,7 @@ use super::found::Findings;
 use super::shape::Shape;
 use crate::http::{ReadError, hash};
 
+pub(super) const PERMISSION: &str = "the permission view_license";
 const FIELDS: &[&str] = &[
     "activation_date",
     "expiration_date",
@@ -34,7 +35,7 @@ struct ShardUsage {
 }
 
 pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Findings, ReadError> {
-    let response = server.get("v1/license", "the permission view_license", LICENSE).await;
+    let response = server.get("v1/license", PERMISSION, LICENSE).await;
     let response = response.map_err(|failure| match failure.status {
         Some(StatusCode::TEMPORARY_REDIRECT) => failure.hint(
             "this node is not the cluster's master, so you can also use certificate_sha256 or enable handle_redirects \

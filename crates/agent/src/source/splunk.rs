@@ -21,7 +21,7 @@ use super::found::Findings;
 use super::shape::Shape;
 use crate::http::ReadError;
 
-const PERMISSION: &str = "the capability license_read";
+pub(super) const PERMISSION: &str = "the capability license_read";
 /// The expiry of a perpetual license, in seconds since the Unix epoch.
 const PERPETUAL: u64 = 2_147_483_647;
 /// Every installation has licenses of these types, also if it does not use them.

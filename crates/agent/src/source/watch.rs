@@ -102,6 +102,19 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
     }
 }
 
+/// Reads and reports each mirrored source once. A failure only keeps its mirror from running.
+pub(crate) async fn once_for_mirrors<C: Fn() -> Result<Client, ClientError>>(
+    readers: &[Reader],
+    disk: &Disk,
+    cluster: &Mutex<Connection<C>>,
+) {
+    for reader in readers.iter().filter(|reader| reader.mirror.is_some()) {
+        if let Err(error) = round(reader, &mut reader.login(disk), cluster).await {
+            tracing::warn!(source = reader.config.name, %error, "cannot mirror the source");
+        }
+    }
+}
+
 /// Reads a source once, and sends the reading to the cluster.
 async fn round<C: Fn() -> Result<Client, ClientError>>(
     reader: &Reader,
@@ -109,14 +122,19 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
 ) -> Result<Round, AgentError> {
     let began = Instant::now();
-    let read = reader.read_unless_refused(login).await;
+    let mut read = reader.read_unless_refused(login).await;
+    read.report.mirror = reader.mirror.as_ref().and_then(|mirror| mirror.mark());
     let took = began.elapsed();
 
     let sent = timeout(REPORT_TIMEOUT, Box::pin(report(cluster, &read)))
         .await
         .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {
-        Ok(wish) => Ok(Round { read, began, took, wish }),
+        Ok(wish) => {
+            // The cluster now has the mark, and so can tell the mirror whether another one came first.
+            reader.offer_to_mirror(&read.report);
+            Ok(Round { read, began, took, wish })
+        }
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
             "this user may not report on the source {}: it needs the reporter role, and must be either unrestricted \
              or bound to that source with --source",

@@ -18,6 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::print::{self, Field, Kind};
 use super::search::Search;
 use super::{Context, Failure};
+use crate::mirror::{self, Mirror};
 use crate::{times, warnings};
 
 const EXAMPLES: &str = "\
@@ -77,7 +78,7 @@ struct Run {
     /// Sourcetype of the files given to --watch
     #[arg(long, value_name = "NAME", requires = "watch")]
     sourcetype: Option<String>,
-    /// Measure once, and exit when the cluster has acknowledged all reports
+    /// Measure and mirror once, and exit when the cluster has acknowledged all reports
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -240,7 +241,7 @@ impl Run {
             quartermaster_system::durable::sync_foreign(path);
         }
 
-        let sign_out_options = options.clone();
+        let shared_options = options.clone();
         // Credential files are reread after a failed login, so that they can be replaced while the agent runs.
         let connect = move || -> Result<Client, ClientError> {
             if let Some(path) = &options.ca {
@@ -249,6 +250,8 @@ impl Run {
             options.connect().map_err(|failure| ClientError::Config(failure.into_line()))
         };
         let agent = Agent::open(config, connect)?;
+        let mirrors = agent.mirrored_sources().map(|source| Mirror::open(source, &shared_options));
+        let mirrors: Vec<Mirror> = mirrors.collect::<Result<_, Failure>>()?;
 
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
@@ -266,16 +269,28 @@ impl Run {
             systemd::notify_ready();
             if self.once {
                 tokio::select! {
-                    done = agent.once() => Ok(done?),
+                    done = Box::pin(once(&agent, mirrors)) => done,
                     () = stop => Err(Failure::interrupted()),
                 }
             } else {
+                mirror::start(mirrors)?;
                 Ok(agent.run(stop).await?)
             }
         });
-        runtime.block_on(sign_out_options.sign_out());
+        runtime.block_on(shared_options.sign_out());
         result
     }
+}
+
+/// Runs the mirrors first, so that the usage finds its pools, and the readings carry the mirrors' problems.
+async fn once<C: Fn() -> Result<Client, ClientError>>(
+    agent: &Agent<C>,
+    mut mirrors: Vec<Mirror>,
+) -> Result<(), Failure> {
+    agent.read_mirrored_sources().await;
+    let mirrored = mirror::once(&mut mirrors).await;
+    agent.once().await?;
+    mirrored
 }
 
 /// Returns the settings for a `--watch` path, which may be relative to the current directory.

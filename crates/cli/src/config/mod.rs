@@ -22,7 +22,7 @@ mod step;
 mod values;
 
 use clap::Subcommand;
-pub(super) use splunk::Import as PoolImport;
+pub(super) use splunk::{Import as PoolImport, Splunk};
 
 use super::print::plain;
 use super::{Context, Failure};

@@ -11,7 +11,8 @@ use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::issuing::{
-    Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, Step, name_and_id, short_id,
+    Choices, FLEXNET_HINT, Input, Obstacle, ObstacleKind, Outcome, Plan, Refusals, Skipped, Step, leftover_text,
+    name_and_id, short_id,
 };
 use quartermaster_signing::format_name;
 use serde::Serialize;
@@ -169,7 +170,7 @@ fn move_to_keys(plan: &mut Plan<'_>, given: &[Issuer]) -> Result<(), Failure> {
 }
 
 /// Asks the cluster which of the new copies it would refuse.
-async fn refusals(client: &Client, plan: &Plan<'_>) -> Result<Refusals, Failure> {
+pub(crate) async fn refusals(client: &Client, plan: &Plan<'_>) -> Result<Refusals, Failure> {
     let mut refusals = Refusals::default();
     for inquiry in plan.inquiries()? {
         if let Some(response) = predict(client, &inquiry.query).await {
@@ -280,10 +281,8 @@ fn report(step: &Step<'_>, is_dry_run: bool) {
 fn warn_of_leftovers(plan: &Plan<'_>) {
     for license in plan.leftovers() {
         warnings::warn(&format!(
-            "{} is not among the server's current licenses, but still adds {}; if this input is up to date, \
-             run `quartermaster license remove {}`, or add its file to this command",
-            name_and_id(license),
-            summary(license),
+            "{}; if this input is up to date, run `quartermaster license remove {}`, or add its file to this command",
+            leftover_text(license, &summary(license)),
             short_id(&license.id)
         ));
     }

@@ -7,7 +7,7 @@ mod add;
 mod batch;
 pub(super) mod group;
 pub(super) mod help;
-mod import;
+pub(super) mod import;
 mod issue;
 mod issuer;
 pub(super) mod key;
@@ -488,7 +488,7 @@ async fn replaced_ids(client: &Client, names: Vec<String>) -> Result<Vec<String>
 }
 
 /// Returns the request that installs a license, instead of the `replaced` ones if there are any.
-fn install_request(document: Vec<u8>, replaced: &[String]) -> Request {
+pub(super) fn install_request(document: Vec<u8>, replaced: &[String]) -> Request {
     if replaced.is_empty() { Request::install_license(document) } else { Request::replace_licenses(replaced, document) }
 }
 

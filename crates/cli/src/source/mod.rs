@@ -3,6 +3,7 @@
 pub(super) mod feature;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Subcommand;
 use feature::{Features, Selection, checked_holders};
@@ -15,12 +16,14 @@ use quartermaster_client::types::{
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::columns;
 use quartermaster_presentation::fields::pointer;
+use quartermaster_types::quantity::counted;
 use serde_json::json;
 
 use super::print::{self, Field, Kind, format_cell, grid, plain};
 use super::search::Search;
 use super::{Context, Exit, Failure, Response, times};
 use crate::accounting::period::PeriodOptions;
+use crate::mirror::Mirror;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -64,7 +67,7 @@ pub(super) enum SourceCommand {
         #[command(flatten)]
         period: PeriodOptions,
     },
-    /// Read sources as the agent would and print the result, without contacting a cluster
+    /// Read sources as the agent would, and say whether it could mirror them; changes nothing
     Check {
         /// Only check the source with this name
         name: Option<String>,
@@ -97,12 +100,13 @@ const COLUMNS: [Field; 6] = [
     ("LAST READ", pointer!(Source.read_at), Kind::Time),
 ];
 
-const FIELDS: [Field; 5] = [
+const FIELDS: [Field; 6] = [
     ("Source", pointer!(Source.name), Kind::Plain),
     ("Kind", pointer!(Source.kind), Kind::Plain),
     ("State", pointer!(Source.state), Kind::Plain),
     ("Problem", pointer!(Source.problem), Kind::Plain),
     ("Last read", pointer!(Source.read_at), Kind::Time),
+    ("Mirrored", pointer!(Source.mirror_key), Kind::Plain),
 ];
 
 const LICENSES: [Field; 10] = [
@@ -192,34 +196,64 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
         );
     }
 
-    let checked = quartermaster_agent::check_sources(settings.source).await?;
-    let to_json = |source: &quartermaster_agent::CheckedSource| {
-        json!({
-            "name": source.name, "state": source.state(), "report": source.report, "why": source.why,
-            "unclear": source.unclear,
-        })
-    };
-    let items: Vec<_> = checked.iter().map(to_json).collect();
-    let text = || checked.iter().map(describe_check).collect::<Vec<_>>().join("\n");
+    let options = context.client.with_defaults_from(&settings);
+    let mut checked = Vec::new();
+    for source in quartermaster_agent::check_sources(settings.source).await? {
+        let mirror = match &source.mirror {
+            Some(mirrored) => Some(Mirror::open(Arc::clone(mirrored), &options)?.check().await),
+            None => None,
+        };
+        checked.push(Checked { source, mirror });
+    }
+
+    let items: Vec<_> = checked.iter().map(Checked::json).collect();
+    let text = || checked.iter().map(Checked::describe).collect::<Vec<_>>().join("\n");
     context.out.either(&json!({ "items": items }), text)?;
 
-    match checked.iter().filter(|source| source.report.problem.is_some()).count() {
-        0 => Ok(()),
-        failed => {
-            Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources could not be fully read", checked.len())))
-        }
+    let unread = checked.iter().filter(|one| one.source.report.problem.is_some()).count();
+    let unmirrored = checked.iter().filter(|one| matches!(one.mirror, Some(Err(_)))).count();
+    let (failed, verb) = if unread > 0 { (unread, "read") } else { (unmirrored, "mirrored") };
+    if failed == 0 {
+        return Ok(());
     }
+    Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources could not be fully {verb}", checked.len())))
 }
 
-/// Formats what `source check` has read from one source.
-fn describe_check(source: &quartermaster_agent::CheckedSource) -> String {
-    let report = &source.report;
-    let outcome = report.problem.map_or(source.state().to_string(), |problem| format!("{problem}: {}", source.why));
-    let title = plain(&format!("{} ({}): {outcome}", source.name, report.kind));
+/// What `source check` has found out about one source.
+struct Checked {
+    source: quartermaster_agent::CheckedSource,
+    /// For a mirrored source, the number of changes that the agent would make, or its problem.
+    mirror: Option<Result<usize, String>>,
+}
 
-    let licenses = report.licenses.as_deref().unwrap_or(&[]);
-    let meters = report.meters.as_deref().unwrap_or(&[]);
-    format!("{title}\n{}{}", tables(licenses, meters, report.verdict.as_ref()), checked_holders(source))
+impl Checked {
+    fn json(&self) -> serde_json::Value {
+        let source = &self.source;
+        let mut item = json!({
+            "name": source.name, "state": source.state(), "report": source.report, "why": source.why,
+            "unclear": source.unclear,
+        });
+        if let Some(mirror) = &self.mirror {
+            item["mirror"] = json!({ "changes": mirror.as_ref().ok(), "problem": mirror.as_ref().err() });
+        }
+        item
+    }
+
+    fn describe(&self) -> String {
+        let source = &self.source;
+        let report = &source.report;
+        let outcome = report.problem.map_or(source.state().to_string(), |problem| format!("{problem}: {}", source.why));
+        let title = plain(&format!("{} ({}): {outcome}", source.name, report.kind));
+        let mirror = match &self.mirror {
+            None => String::new(),
+            Some(Ok(changes)) => format!("mirror: ok, {} to make\n", counted(*changes as u64, "change")),
+            Some(Err(problem)) => format!("mirror: {}\n", plain(problem)),
+        };
+
+        let licenses = report.licenses.as_deref().unwrap_or(&[]);
+        let meters = report.meters.as_deref().unwrap_or(&[]);
+        format!("{title}\n{mirror}{}{}", tables(licenses, meters, report.verdict.as_ref()), checked_holders(source))
+    }
 }
 
 fn tables(licenses: &[SourceLicense], meters: &[SourceMeter], verdict: Option<&SourceVerdict>) -> String {

@@ -48,17 +48,29 @@ impl Input {
         self.document.licenses.len()
     }
 
-    /// Returns the licenses that can be copied, and adds the others to `skipped`.
-    pub(super) fn originals(&self, now: Moment, skipped: &mut Vec<Skipped>) -> Result<Vec<Original>, Obstacle> {
+    /// Returns the licenses that can be copied, and adds the others to `skipped`. Of those, the ones that may have a copy
+    /// nonetheless are also added to `dormant`.
+    pub(super) fn originals(
+        &self,
+        now: Moment,
+        skipped: &mut Vec<Skipped>,
+        dormant: &mut Vec<Original>,
+    ) -> Result<Vec<Original>, Obstacle> {
         let file = &self.name;
         let mut originals = Vec::new();
         for license in &self.document.licenses {
             let terms = Terms::read(license, now).map_err(|error| {
                 Obstacle::new(ObstacleKind::InvalidTerms, format!("{} in {file}: {error}", terms::name(license)))
             })?;
-            match terms.skip {
-                Some(reason) => skipped.push(Skipped::new(file, &terms, reason)),
-                None => originals.push(Original::new(file, terms, now)?),
+            let Some(reason) = terms.skip else {
+                originals.push(Original::new(file, terms, now)?);
+                continue;
+            };
+
+            skipped.push(Skipped::new(file, &terms, reason));
+            if [terms::EXPIRED, terms::RESET].contains(&reason) {
+                // Terms that cannot be signed have never had a copy.
+                dormant.extend(Original::new(file, terms, now).ok());
             }
         }
         Ok(originals)

@@ -2,12 +2,14 @@
 //!
 //! An *original* is a vendor's license, as a file or a response describes it. Its *copy* has the same terms, and is
 //! signed with the operator's key. An [`Input`] contains originals, and a [`Plan`] compares them with the installed
-//! licenses. [`own`] plans a quota or seats that come from no vendor. Both result in [`UnsignedLicense`]s.
+//! licenses. A [`MirrorPlan`] is that plan for an agent, which can ask nobody. [`own`] plans a quota or seats that come
+//! from no vendor. All of them result in [`UnsignedLicense`]s.
 
 mod atom;
 mod document;
 mod foreign;
 mod input;
+mod mirror;
 mod original;
 pub mod own;
 mod plan;
@@ -18,9 +20,10 @@ mod unsigned;
 pub use document::splunk_entries;
 pub use foreign::is_foreign;
 pub use input::{Input, Skipped};
+pub use mirror::{MirrorPlan, ResetLicense};
 pub use original::{Original, can_renew};
 pub use plan::{Choices, Plan, Step};
-use quartermaster_types::api::License;
+use quartermaster_types::api::{License, LicenseState};
 use quartermaster_types::text::controls_terminal;
 pub use refusals::{Inquiry, MAX_JUDGED, Refusals, scratch_query};
 use serde::Serialize;
@@ -93,6 +96,16 @@ pub fn short_id(id: &str) -> &str {
 
 pub fn name_and_id(license: &License) -> String {
     format!("{} ({})", license.display_name(), short_id(&license.id))
+}
+
+/// Says what an installed license that a server's list lacks still does. `amount` is what it grants.
+pub fn leftover_text(license: &License, amount: &str) -> String {
+    let effect = match license.state {
+        LicenseState::Valid => format!("still adds {amount}"),
+        LicenseState::NotYetValid => format!("will add {amount}"),
+        _ => "is still installed".to_owned(),
+    };
+    format!("{} is not among the server's current licenses, but {effect}", name_and_id(license))
 }
 
 /// Replaces the characters that would control a terminal.

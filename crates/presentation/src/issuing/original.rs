@@ -95,6 +95,11 @@ impl Original {
             && is_hash(&self.license) != is_hash(other)
     }
 
+    /// Returns true if `other` is a copy of this license, judging by its id or else by its terms.
+    pub(super) fn is_original_of(&self, other: &License) -> bool {
+        self.has_copy(other) || (self.may_have_copy(other) && self.describes(other))
+    }
+
     /// Returns true if the copy already has all terms that the input states.
     pub(super) fn agrees_with(&self, copy: &License) -> bool {
         let may_add_features = false;

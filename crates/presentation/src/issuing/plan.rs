@@ -11,6 +11,7 @@ use quartermaster_types::api::{License, LicenseState, Term};
 
 use super::original::{Original, end_ms};
 use super::own::{STACK, check_not_for_program};
+use super::terms::RESET;
 use super::{Input, Obstacle, ObstacleKind, Outcome, Skipped, UnsignedLicense, name_and_id};
 
 /// The user's decisions about the obstacles of a plan.
@@ -32,13 +33,17 @@ pub struct Step<'a> {
     pub new: Option<License>,
     pub replaced: Vec<&'a License>,
     /// The installed license that ends later, for whose sake this one is left out.
-    outlasted_by: Option<&'a License>,
+    pub(super) outlasted_by: Option<&'a License>,
+    /// True if [`Plan::decide`] has found an obstacle to this step.
+    pub(super) has_obstacle: bool,
 }
 
 pub struct Plan<'a> {
     pub steps: Vec<Step<'a>>,
     /// The signed licenses that are neither a copy of an original nor replaced by one.
-    unmatched: Vec<&'a License>,
+    pub(super) unmatched: Vec<&'a License>,
+    /// The originals that get no step, but may have a copy: those that have expired, and reset licenses.
+    pub(super) dormant: Vec<Original>,
     /// The formats for which an input lists all licenses of a server.
     listed_formats: Vec<&'static str>,
 }
@@ -123,13 +128,21 @@ impl<'a> Plan<'a> {
         skipped: &mut Vec<Skipped>,
     ) -> Result<Plan<'a>, Obstacle> {
         let mut files = Vec::new();
+        let mut dormant = Vec::new();
         let mut listed_formats = Vec::new();
         for input in inputs {
-            files.push(input.originals(now, skipped)?);
+            files.push(input.originals(now, skipped, &mut dormant)?);
             listed_formats.extend(input.document.lists_all.map(format_name));
         }
 
-        let step = |original| Step { original, copy: None, new: None, replaced: Vec::new(), outlasted_by: None };
+        let step = |original| Step {
+            original,
+            copy: None,
+            new: None,
+            replaced: Vec::new(),
+            outlasted_by: None,
+            has_obstacle: false,
+        };
         let mut steps: Vec<Step<'a>> = distinct(files, installed)?.into_iter().map(step).collect();
         let mut unmatched: Vec<&License> = installed.iter().filter(|license| license.key.is_some()).collect();
 
@@ -161,22 +174,29 @@ impl<'a> Plan<'a> {
                 step.new = Some(new);
             }
         }
-        Ok(Plan { steps, unmatched, listed_formats })
+        Ok(Plan { steps, unmatched, dormant, listed_formats })
     }
 
     pub fn changes(&self) -> impl Iterator<Item = &Step<'a>> {
         self.steps.iter().filter(|step| step.new.is_some())
     }
 
-    /// Returns the valid licenses that a server's list lacks. They are not removed, because they may belong to another
-    /// server.
+    /// Returns the licenses that a server's list lacks, whatever their state, and the valid copies of expired originals.
+    /// They are not removed, because they may belong to another server.
     pub fn leftovers(&self) -> impl Iterator<Item = &License> {
         let replaced: BTreeSet<&String> =
             self.steps.iter().flat_map(|step| &step.replaced).map(|old| &old.id).collect();
-        let valid = self.unmatched.iter().copied().filter(|license| license.state == LicenseState::Valid);
-        valid.filter(move |license| {
-            !replaced.contains(&license.id) && self.listed_formats.contains(&license.format.as_str())
+        self.unmatched.iter().copied().filter(move |license| {
+            !replaced.contains(&license.id)
+                && self.listed_formats.contains(&license.format.as_str())
+                && !self.is_rightly_dormant(license)
         })
+    }
+
+    /// Returns true for the copy of a listed reset license, or one that has expired along with its listed original.
+    pub(super) fn is_rightly_dormant(&self, copy: &License) -> bool {
+        let mut originals = self.dormant.iter().filter(|original| original.is_original_of(copy));
+        originals.any(|original| original.terms.skip == Some(RESET) || copy.state != LicenseState::Valid)
     }
 
     /// Returns true if the plan installs something, but keeps this license. Asking to replace it has no effect if the input
@@ -249,6 +269,7 @@ impl<'a> Plan<'a> {
 
         let mut obstacles = Vec::new();
         for step in &mut self.steps {
+            let earlier_obstacles = obstacles.len();
             if step.original.is_exclusive() {
                 obstacles.extend(step.succeed(&self.unmatched, choices));
             } else if let Some(new) = &step.new {
@@ -276,6 +297,7 @@ impl<'a> Plan<'a> {
             if let Some(Term::Seats { seats, .. }) = new.terms.first() {
                 obstacles.extend(check_not_for_program(seats, installed).err());
             }
+            step.has_obstacle = obstacles.len() > earlier_obstacles;
         }
 
         if !choices.limit_accounts

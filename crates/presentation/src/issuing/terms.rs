@@ -34,6 +34,10 @@ const SPLUNK_UNCOPIED: [&str; 7] = [
 /// The groups and types of the licenses that come with Splunk.
 const SPLUNK_BUILT_IN: [&str; 5] = ["free", "lite_free", "forwarder", "trial", "download-trial"];
 
+/// The reasons for skipping a license that can still have a copy.
+pub(super) const EXPIRED: &str = "it has expired";
+pub(super) const RESET: &str = "it only resets warnings";
+
 /// What an input says about one license.
 #[derive(Debug)]
 pub(super) struct Terms {
@@ -48,6 +52,8 @@ pub(super) struct Terms {
     pub(super) alias: Option<String>,
     /// True if the input is a response of Splunk's or Elasticsearch's server, which can differ from the license file.
     pub(super) is_response: bool,
+    /// True if Splunk ignores the quota that the license states.
+    pub(super) is_unlimited: bool,
     /// The reason why the license is not copied.
     pub(super) skip: Option<&'static str>,
     pub(super) notes: Vec<String>,
@@ -63,6 +69,7 @@ impl Terms {
             defaults: Fields::new(),
             alias: None,
             is_response: fields.contains_key("license_hash") || fields.contains_key("status"),
+            is_unlimited: false,
             skip: None,
             notes: Vec::new(),
         };
@@ -86,7 +93,7 @@ impl Terms {
             None => parse_time(end.as_str()?, Bound::Last),
         });
         if end.is_some_and(|end| end <= now.0) {
-            terms.skip.get_or_insert("it has expired");
+            terms.skip.get_or_insert(EXPIRED);
         }
         Ok(terms)
     }
@@ -101,11 +108,17 @@ impl Terms {
             return Ok(());
         }
         if is_reset || text(fields, "label").ends_with("Reset Warnings") {
-            self.skip = Some("it only resets warnings");
-            return Ok(());
+            self.skip = Some(RESET);
+            // Only a mirror copies such a license, and it reads no files.
+            if !self.is_response {
+                return Ok(());
+            }
         }
 
         self.take(fields, SPLUNK_TEXTS);
+        if self.skip == Some(RESET) && !is_reset {
+            self.stated.insert("features".to_owned(), json!([RESET_FEATURE]));
+        }
         for name in SPLUNK_NUMBERS.split(' ') {
             // An Atom feed has only strings.
             let number = text(fields, name).parse::<u64>().ok().map(Value::from);
@@ -130,7 +143,8 @@ impl Terms {
             self.alias = hash;
         }
 
-        if is_true(fields, "is_unlimited") {
+        self.is_unlimited = is_true(fields, "is_unlimited");
+        if self.is_unlimited {
             self.notes.push("it is unlimited, but its copy has the quota that it states".to_owned());
         }
         let uncopied: Vec<&str> =
@@ -159,11 +173,6 @@ impl Terms {
     }
 
     fn read_redis(&mut self, fields: &Fields) -> Result<(), LicenseError> {
-        if is_true(fields, "expired") {
-            self.skip = Some("it has expired");
-            return Ok(());
-        }
-
         self.take(
             fields,
             "owner features activation_date expiration_date shards_limit ram_shards_limit flash_shards_limit",
@@ -173,6 +182,11 @@ impl Terms {
         let starts_ms = parse_time(activation, Bound::First).unwrap_or_default();
         self.stated.insert("id".to_owned(), derived_id(&format!("{} {starts_ms}", text(fields, "owner"))).into());
         self.stated.insert("issued".to_owned(), activation.into());
+
+        if is_true(fields, "expired") {
+            self.skip = Some(EXPIRED);
+            return Ok(());
+        }
         self.require("activation_date expiration_date")
     }
 

@@ -1,5 +1,6 @@
 //! Reads crontab lines from the manual, and turns their output into mails that are the same in every run.
 
+use super::vendors::Vendor;
 use crate::guides::procedures::block;
 
 /// Returns the command of the page's crontab line that contains `text`, as cron passes it to the shell.
@@ -18,6 +19,22 @@ pub(super) fn command(page: &str, text: &str) -> String {
     assert!(!command.replace(r"\%", "").contains('%'), "cron ends a command at an unescaped %: {command}");
     let token = crontab.lines().find(|line| line.starts_with("QUARTERMASTER_TOKEN_FILE="));
     token.map_or_default(|line| format!("export {line}; ")) + &command.replace(r"\%", "%")
+}
+
+/// Returns the command of a vendor's nightly import. The manual has only Immuta's, because the others can be mirrored.
+/// Their lines are those of version 0.15, which must keep working.
+pub(super) fn import(vendor: Vendor) -> String {
+    let path = match vendor {
+        Vendor::Splunk => "/services/licenser/licenses?output_mode=json&count=0",
+        Vendor::Elasticsearch => "/_license?accept_enterprise=true",
+        Vendor::Redis => "/v1/license",
+        Vendor::Immuta => return command(super::IMPORT_PAGE, vendor.example_url()),
+    };
+    format!(
+        "export QUARTERMASTER_TOKEN_FILE=import.token; curl -fsSn -m 60 '{}{path}' | quartermaster license issue --from - \
+         2>&1 | grep -Ev '^(unchanged|skipped|note)'",
+        vendor.example_url()
+    )
 }
 
 /// Returns the names and the texts of the scripts that the manual installs in `/usr/local/bin`.

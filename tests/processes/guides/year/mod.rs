@@ -131,7 +131,7 @@ impl Year {
         self.pass_night(&cron::command(REPORT_PAGE, "report_backups"));
         let mut offers = Vec::new();
         for vendor in Vendor::ALL {
-            let output = self.site.run(ADMIN_HOST, &cron::command(IMPORT_PAGE, vendor.example_url())).stdout();
+            let output = self.site.run(ADMIN_HOST, &cron::import(vendor)).stdout();
             let commands = output.split('`').filter(|text| text.starts_with("quartermaster license accept-expiry"));
             offers.extend(commands.map(|line| Step::Command { host: ADMIN_HOST.to_owned(), line: line.to_owned() }));
 

@@ -75,7 +75,7 @@ fn a_server_names_only_the_leftovers_of_its_own_format() {
 }
 
 #[test]
-fn partial_inputs_future_renewals_and_replacements_cause_no_warning() {
+fn partial_inputs_and_replacements_cause_no_warning() {
     let cluster = Cluster::start(1);
     let [east, west] = [60, 40].map(|gb| splunk_list(&[volume(gb)]));
     let renewal = splunk_file()
@@ -86,9 +86,9 @@ fn partial_inputs_future_renewals_and_replacements_cause_no_warning() {
     let runs: [&[&dyn Display]; 8] = [
         &[&east, &west, &json!([key(20)]), &json!([nuix()]), &redis(), &elastic(json!({}))],
         &[&renewal],
-        &[&east, &west],
+        &[&east, &west, &renewal],
         &[&splunk_file(), &key(30), &with(nuix(), json!({"shortname": "export"}))],
-        &[&east, &west, &splunk_file(), &json!([key(20)]), &key(30)],
+        &[&east, &west, &splunk_file(), &renewal, &json!([key(20)]), &key(30)],
         &[&json!({"licenses": [elastic(json!({"type": "basic"}))["license"]]})],
         &[&with(redis(), json!({"activation_date": "2089-01-01T00:00:00Z"}))],
         &[&elastic(json!({"status": "active", "uid": "search-2"}))],
@@ -97,14 +97,17 @@ fn partial_inputs_future_renewals_and_replacements_cause_no_warning() {
         assert_eq!(leftovers(&cluster, inputs, ""), [""; 0], "run {number}");
     }
 
+    let warnings = leftovers(&cluster, &[&east, &west, &splunk_file()], "");
+    assert!(warnings.len() == 1 && warnings[0].contains("but will add 100 GB"), "{warnings:?}");
+
     let licenses = cluster.get(0, "/api/v1/licenses");
     let old = licenses["items"].as_array().unwrap().iter().find(|license| license["label"] == "Order 40").unwrap();
     let flags = format!("--instead-of {}", old["id"].as_str().unwrap());
-    assert_eq!(leftovers(&cluster, &[&east, &splunk_list(&[volume(45)]), &splunk_file()], &flags), [""; 0]);
+    assert_eq!(leftovers(&cluster, &[&east, &splunk_list(&[volume(45)]), &splunk_file(), &renewal], &flags), [""; 0]);
 }
 
 #[test]
-fn an_expired_copy_causes_no_warning() {
+fn an_expired_copy_is_named_once_the_server_has_deleted_its_original() {
     require!(Faketime);
     let mut cluster = Cluster::start(1);
     cluster.set_clock_offset("+0");
@@ -112,7 +115,8 @@ fn an_expired_copy_causes_no_warning() {
 
     let expires = jiff::Timestamp::now().as_second() + 1_800;
     let old = with(volume(60), json!({"expiration_time": expires}));
-    import(&cluster, &[&splunk_list(&[old, volume(40)])], "").succeeds();
+    let both = splunk_list(&[old, volume(40)]);
+    import(&cluster, &[&both], "").succeeds();
     let current = splunk_list(&[volume(40)]);
     assert_eq!(leftovers(&cluster, &[&current], "").len(), 1);
 
@@ -121,5 +125,7 @@ fn an_expired_copy_causes_no_warning() {
         let licenses = cluster.get(0, "/api/v1/licenses").to_string();
         if licenses.contains(r#""state":"expired""#) { Ok(()) } else { Err(licenses) }
     });
-    assert_eq!(leftovers(&cluster, &[&current], ""), [""; 0]);
+    assert_eq!(leftovers(&cluster, &[&both], ""), [""; 0]);
+    let warnings = leftovers(&cluster, &[&current], "");
+    assert!(warnings.len() == 1 && warnings[0].contains("but is still installed"), "{warnings:?}");
 }

@@ -2,6 +2,7 @@
 
 mod console;
 mod leftovers;
+mod mirror;
 mod pools;
 mod round_trip;
 mod samples;

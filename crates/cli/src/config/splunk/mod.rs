@@ -7,6 +7,7 @@
 mod activity;
 mod input;
 mod members;
+mod mirror;
 mod plan;
 mod quotas;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use hyper::{Method, StatusCode};
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_presentation::issuing::{Outcome, UnsignedLicense, name_and_id, scratch_query};
+use quartermaster_presentation::issuing::{Outcome, UnsignedLicense, leftover_text, name_and_id, scratch_query};
 use quartermaster_presentation::license_grants::grants;
 use quartermaster_types::api::{License, LicenseState, LicenseWarnings, LicenseWarningsQuery};
 use serde_json::json;
@@ -120,9 +120,7 @@ impl Proposal {
     fn notices(&self, visit: &Visit) -> Vec<Notice> {
         let mut notices = Vec::new();
         for license in &self.leftovers {
-            let name = name_and_id(license);
-            let amount = joined(grants(license));
-            let text = format!("License {name} is not among the server's current licenses, but still adds {amount}.");
+            let text = format!("License {}.", leftover_text(license, &joined(grants(license))));
             let notice = Notice::new(Tone::Warning, text).more(
                 "Remove it, unless your input is outdated or incomplete, or the license belongs to another server.",
             );
