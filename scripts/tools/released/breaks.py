@@ -16,6 +16,11 @@ class Break(NamedTuple):
 
 BREAKS: list[Break] = [
     Break(r".*keeps_places", "lacks the deprecated field `keeps_places`"),
+    Break(
+        r".*GET /api/v1/statement\b.*: "
+        r"\.(seat_coverage\.states|csv\[\d+\]\.unknown_days|(notes|not_final_because)\[\d+\]: '(The s|S)eat time)",
+        "a period with earlier days of a bound type is no longer final",
+    ),
 ]
 
 
