@@ -126,7 +126,25 @@ pub fn compare(saved: &Statement, today: &Statement) -> Result<Changes, Mismatch
     }
 
     let rows = pairs.into_iter().filter(|(_, pair)| !pair.is_empty()).map(|(subject, pair)| pair.into_row(subject));
-    Ok(Changes { rows: rows.collect(), notes, statement })
+    let mut rows: Vec<ChangedRow> = rows.collect();
+
+    // A cost that was not split is unknown, and would otherwise look like a refund to every group.
+    if has_unsplit_groups(saved) || has_unsplit_groups(today) {
+        rows.iter_mut().filter(|row| row.subject.kind == "group").for_each(|row| row.cost_cents = None);
+        notes.push(
+            "The groups' costs cannot be compared, because a user is in several. Make a new statement that names the \
+             groups that pay."
+                .to_owned(),
+        );
+    }
+    Ok(Changes { rows, notes, statement })
+}
+
+/// Returns true if groups have held seats, but no cost was split among them.
+fn has_unsplit_groups(statement: &Statement) -> bool {
+    let has_cost = statement.cost_cents.is_some() && (statement.seat_type.is_some() || statement.feature.is_some());
+    let mut groups = statement.seat_types.iter().flat_map(|seats| &seats.groups);
+    has_cost && groups.any(|group| group.held_ms > 0 && group.cost_cents.is_none())
 }
 
 fn check_origin(saved: &Statement, today: &Statement) -> Result<(), Mismatch> {

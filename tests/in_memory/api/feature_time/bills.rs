@@ -141,3 +141,22 @@ async fn a_request_must_name_one_feature_and_may_see_it() {
     estate.ask_as("olga", 200, "GET statement", Value::Null).await;
     estate.ask_as("olga", 403, "GET statement?source=eda&feature=solver", Value::Null).await;
 }
+
+#[tokio::test]
+async fn a_cost_that_is_no_longer_split_among_the_groups_is_no_refund() {
+    let estate = Estate::new();
+    add_group(&estate, "cad", &["ann"]).await;
+    let reading = reading(10, 1, &[checkout("ann", "desk1", 1)]);
+    keep_reading(&estate, -1..12, &reading).await;
+    let query = format!("{ON_MONDAY}&cost=1000");
+    let sent = serde_json::from_value(statement(&estate, &query).await).unwrap();
+
+    for (second_group, group_cost) in [(json!([]), Some(0)), (json!(["ann"]), None)] {
+        estate.ask(200, "PUT user-groups/cae", json!({"roles": [], "members": second_group})).await;
+        let changes = compare(&sent, &serde_json::from_value(statement(&estate, &query).await).unwrap()).unwrap();
+        for row in &changes.rows {
+            let expected = if row.subject.kind == "group" { group_cost } else { Some(0) };
+            assert_eq!(row.cost_cents.map(|cost| cost.difference), expected, "{row:?}");
+        }
+    }
+}
