@@ -108,6 +108,8 @@ fn the_bill_equals_the_ledger_to_the_cent_after_a_failover() {
         sheet.lines().any(|line| line.split_whitespace().take(5).eq(["simulator", "eda", "20", "17", "22"])),
         "{sheet}"
     );
+    let csv = run("source features --period last-quarter\n", "-o csv");
+    assert!(csv.contains(r#""simulator","eda",20,17,22,1.67,"#), "{csv}");
     assert!(renewal.contains("Feature simulator on eda, with 20 seats: short."), "{renewal}");
 
     let bill = run("statement --source eda", "-o json | tee bill.json");

@@ -73,14 +73,23 @@ impl Features {
             return out.of(columns::SOURCE_FEATURES).list(&features, &FEATURES);
         }
 
-        // People read the table and the CSV, so those show hours.
+        // People read the table and the CSV, so those show hours. A spreadsheet needs them as numbers.
+        let in_hours =
+            |ms| if out.is_csv() { json!(hours_text(ms).parse::<f64>().ok()) } else { json!(hours_text(ms)) };
+        let mut has_unknown_days = false;
         let rows = features["items"].as_array_mut().into_iter().flatten().filter(|_| !out.is_json());
         for row in rows {
             for (hours, ms) in [("hours_at_limit", "full_ms"), ("seat_hours", "held_ms")] {
-                row[hours] = json!(row["usage"][ms].as_u64().map(hours_text));
+                row[hours] = json!(row["usage"][ms].as_u64().map(in_hours));
             }
+            has_unknown_days |= row["usage"]["unknown_days"] != 0;
         }
-        out.list(&features, &RENEWAL_SHEET)
+
+        out.list(&features, &RENEWAL_SHEET)?;
+        if has_unknown_days {
+            out.say("note: the hours lack some or all of each unknown day. `renewals --source NAME --feature NAME` says why");
+        }
+        Ok(())
     }
 }
 
