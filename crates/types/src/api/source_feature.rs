@@ -98,7 +98,7 @@ pub struct SourceFeature {
     pub source: String,
     /// The name of the feature.
     pub feature: String,
-    /// The number of seats; null if it is unlimited or unknown.
+    /// The number of seats; null if it is unlimited or unknown, and 0 if the server no longer has the feature.
     pub issued: Option<u64>,
     /// The number of seats that are checked out; null without a recent reading.
     pub used: Option<u64>,
@@ -146,7 +146,7 @@ pub struct FeatureDemand {
     pub source: String,
     /// The name of the feature.
     pub feature: String,
-    /// The number of seats now; null if it is unlimited or unknown.
+    /// The number of seats now, as in [`SourceFeature`].
     pub issued: Option<u64>,
     /// The figures of the period.
     pub usage: FeatureUse,

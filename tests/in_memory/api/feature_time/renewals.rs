@@ -92,7 +92,26 @@ async fn a_feature_that_a_renewal_drops_stops_warning_unless_it_may_have_expired
         let kinds = lines(&estate.get("attention").await["items"], &["kind"]);
         assert_eq!(kinds.contains(&"source_license_expiring".to_owned()), warns, "{at} {is_complete}");
         assert_eq!(lines(&estate.get("sources/eda/days?meter=solver").await["items"], &["used"]), ["0"]);
+        assert_eq!(
+            estate.get("source-features?feature=solver").await["items"][0]["issued"],
+            if warns { 10 } else { 0 }
+        );
     }
+}
+
+#[tokio::test]
+async fn a_period_keeps_a_feature_that_the_server_has_since_lost() {
+    let estate = Estate::new();
+    after_monday(&estate, &[]).await;
+    estate.run_until(40 * DAY);
+    send(&estate, &without_solver()).await;
+
+    assert_eq!(lines(&estate.get("source-features").await["items"], &["feature"]), ["viewer"]);
+    assert_eq!(
+        lines(&estate.get(&format!("source-features?{ON_MONDAY}")).await["items"], &["feature", "issued"]),
+        ["solver 0", "viewer 3"]
+    );
+    assert_eq!(demand(&estate).await["verdict"]["result"], "short");
 }
 
 #[tokio::test]

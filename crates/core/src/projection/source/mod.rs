@@ -134,6 +134,24 @@ pub fn current(source: &Source, meter: &Meter, now: Moment) -> Option<u64> {
     source.series.get(&meter.name).filter(is_current).map(|series| series.latest)
 }
 
+/// Returns a function that gives the seats that a source has issued of a feature. It gives `None` if they are unlimited
+/// or unknown, and 0 once the server no longer has the feature.
+pub fn issued(source: &Source, now: Moment) -> impl Fn(&str) -> Option<u64> {
+    let valid = source.description.licenses.iter().filter(|license| license.expires > now);
+    let licensed: BTreeSet<&str> = valid.map(|license| license.meter.as_str()).collect();
+
+    move |feature| {
+        // The feature of one vendor daemon, `NAME@DAEMON`, has the licenses of `NAME`.
+        let is_licensed =
+            licensed.contains(feature) || feature.rsplit_once('@').is_some_and(|(name, _)| licensed.contains(name));
+        let is_missing = source.series.get(feature).is_some_and(|series| Some(series.at) < source.read);
+        match source.description.meter(feature) {
+            Some(meter) if is_licensed || !is_missing => meter.limit,
+            _ => Some(0),
+        }
+    }
+}
+
 /// Returns the seats of a feature that are checked out. They are unknown if the last reading lacks the feature, because
 /// its vendor daemon may be down.
 #[must_use]

@@ -60,8 +60,6 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         Some((source, feature)) => feature::add(&mut renewals, &past, source, feature)?,
         None => add_all(&mut renewals, &past),
     }
-
-    renewals.notes.extend(observed_period_note(state, period));
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
 }
 
@@ -91,6 +89,7 @@ fn add_all(renewals: &mut Renewals, past: &PastDemand<'_>) {
             .notes
             .push("The volume includes corrections of slaves. True-up reports show it as reported.".to_owned());
     }
+    renewals.notes.extend(observed_period_note(state, period));
 }
 
 /// Returns a note if the default period begins before the cluster's observations do. The verdict "enough" requires data
