@@ -178,7 +178,7 @@ async fn scopes(visit: &Visit) -> Result<Control> {
     let mut choices = vec![Choice::new("", "Everything", ""), Choice::new("by:index", "Indexes", "")];
     choices.extend(pools::stacks(visit).await?.iter().map(|stack| choice("stack", "Stack", &stack.id)));
     choices.extend(types.items.iter().map(|seats| choice("type", "Seats of", &seats.product)));
-    let with_workers = types.items.iter().filter(|seats| seats.workers > 0);
+    let with_workers = types.items.iter().filter(|seats| seats.workers > 0 && seats.binding.is_none());
     choices.extend(with_workers.map(|seats| choice("workers", "Workers of", &seats.product)));
 
     // The list is limited, but the page of any feature links here.

@@ -73,6 +73,7 @@ pub fn describe_not_found(kind: &str, name: &str) -> Description {
         "pool" => hint("see the list of pools").command("pool list"),
         "slave" => hint("a slave is listed after its first report").command("slave list --search PART"),
         "source" => hint("a source is listed once an agent has read it").command("source list"),
+        "feature" => hint("see the list of features").command("source features"),
         "user" => hint("see the list of users").command("user list"),
         "user group" => hint("see the list of user groups").command("user-group list"),
         "role" => hint("see the list of roles").command("role list"),

@@ -111,7 +111,7 @@ async fn nothing_is_measured_before_the_upgrade_is_finalized() {
     after_monday(&estate).await;
     let bill = statement(&estate, &format!("{ON_MONDAY}&cost=1000")).await;
     assert_eq!((charges(&bill, "users").len(), &bill["seat_coverage"]["final"]), (0, &json!(false)));
-    assert!(bill["notes"].to_string().contains("rules version 20"), "{bill}");
+    assert!(bill["notes"].to_string().contains("once the upgrade is finalized"), "{bill}");
 
     estate.cluster.upgrade();
     keep_reading(&estate, 25..73, &reading(10, 1, &[checkout("ann", "desk1", 1)])).await;

@@ -147,7 +147,10 @@ impl<'a> CoverageNotes<'a> {
             day_state::of_measured(state, day, was_measured_all_day(day))
         });
         if !is_measured {
-            self.needs_rules(measure, required_version);
+            let remedy = "Run `quartermaster cluster upgrade`.";
+            self.notes.push(format!(
+                "{measure} is only measured once the cluster has adopted rules version {required_version}. {remedy}"
+            ));
         }
         coverage
     }
@@ -156,23 +159,22 @@ impl<'a> CoverageNotes<'a> {
     pub(in crate::native) fn of_feature(&mut self, history: &FeatureHistory<'_>) -> PeriodCoverage {
         let state = self.state;
         let days = history.days();
-        let is_unknown = |day: &&Day| history.state(state, **day) == DayState::Unknown;
-        let partial: Vec<Date> = days.iter().filter(is_unknown).map(|day| (*day).into()).collect();
+        let measured = days.first().map(|first| Days { from: *first, ..self.period }.recent_days(state));
+        let unknown = measured.into_iter().flatten().filter(|day| history.state(state, *day) == DayState::Unknown);
+        let unknown: Vec<Date> = unknown.map(Date::from).collect();
 
-        let coverage = self.coverage("Seat time", &days, &partial, |day| history.state(state, day));
-        if !partial.is_empty() {
-            self.notes.push(format!("The feature was not read throughout {}.", days_text(&partial)));
+        let coverage = self.coverage("Seat time", &days, &unknown, |day| history.state(state, day));
+        if !unknown.is_empty() {
+            self.notes.push(format!(
+                "Some or all readings of the feature are missing for {}, so only the hours that were measured count.",
+                days_text(&unknown)
+            ));
         }
         if !state.rules.measures_features() {
-            self.needs_rules("The seat time of features", 20);
+            let note = "Seat time is only measured once the upgrade is finalized. See `quartermaster cluster upgrade`.";
+            self.notes.push(note.to_owned());
         }
         coverage
-    }
-
-    fn needs_rules(&mut self, measure: &str, version: u32) {
-        let remedy = "Run `quartermaster cluster upgrade`.";
-        self.notes
-            .push(format!("{measure} is only measured once the cluster has adopted rules version {version}. {remedy}"));
     }
 
     /// Returns the coverage of one measure, such as "Volume", and adds notes about its gaps.

@@ -145,9 +145,12 @@ impl Times<'_> {
 
         let users = rows(seats.users, users, self.outside_ms, cost);
         if cost.is_some() && users.iter().all(|user| user.cost_cents.is_none()) {
-            let noun = if self.workers.is_some() { "worker" } else { "seat" };
-            let subject = if query.feature.is_some() { "feature" } else { "type" };
-            notes.push(format!("The cost was not split, because no {noun} of this {subject} was held."));
+            let reason = match (query.feature, self.workers) {
+                (Some(_), _) => "no checkout of this feature was measured",
+                (None, Some(_)) => "no worker of this type was held",
+                (None, None) => "no seat of this type was held",
+            };
+            notes.push(format!("The cost was not split, because {reason}."));
         }
 
         StatementSeatType {
