@@ -20,6 +20,7 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave::{Level, Report};
 use quartermaster_core::domain::source::SourceCommand;
+use quartermaster_core::domain::source::mirror::Mark;
 use quartermaster_core::domain::source::survey::{Holder, Survey};
 use quartermaster_core::domain::state::{
     FIRST_RULES, RULES_15, RULES_16, RULES_17, RULES_18, RULES_19, RULES_20, State,
@@ -233,12 +234,14 @@ fn state_under_rules_20() -> State {
         verdict: None,
         survey: survey.clone(),
     };
+    let mark = Some(Mark { key: "k".into(), problem: Some("refused".into()) });
 
     for command in [
         Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding, reservations: None }),
         Command::Source(SourceCommand::Amend { source: "lm".into(), description: source_description(9) }),
         Command::Source(survey(3)),
         Command::Source(survey(9)),
+        Command::Source(SourceCommand::Mark { source: "lm".into(), mark }),
     ] {
         assert_matches!(world.run(world.admin(), command), Outcome::Done(_));
         world.now += DAY_MS / 5;
