@@ -12,6 +12,7 @@ use crate::cluster::outages::time;
 use crate::harness::Cluster;
 
 const PAGE: &str = "docs/guides/features.md";
+const NODES: &str = "http://127.0.0.1:8089,http://127.0.0.1:8189,http://127.0.0.1:8289";
 const HOUR: u64 = 3_600;
 const DAY: u64 = 24 * HOUR;
 const COST_CENTS: u64 = 900_000;
@@ -39,26 +40,14 @@ fn lmstat(hour: u64) -> String {
     text + "Users of viewer: (Total of 5 licenses issued; Total of 0 licenses in use)\n"
 }
 
-#[test]
-fn the_bill_equals_the_ledger_to_the_cent_after_a_failover() {
-    require!(Faketime);
+/// Returns the offset that sets the nodes' clocks to this Unix time.
+fn offset(seconds: u64) -> String {
+    format!("+{}", seconds - unix_seconds())
+}
 
-    // The clocks begin at 23:00, so that the next day has readings on both sides.
-    let midnight = (unix_seconds() / DAY + 2) * DAY;
-    let offset = |seconds: u64| format!("+{}", seconds - unix_seconds());
-    let mut cluster = Cluster::start_in_zone(3, "Etc/UTC");
-    cluster.token = crate::cluster::outages::token(&cluster, 30 * DAY * 1_000);
-    cluster.kill_all();
-    cluster.set_clock_offset(&offset(midnight - HOUR));
-    cluster.start_all();
-    (0..3).for_each(|node| cluster.wait_ready(node));
-
-    let mut terminal = Terminal::new(cluster);
-    let nodes = "http://127.0.0.1:8089,http://127.0.0.1:8189,http://127.0.0.1:8289";
-    terminal.run(&format!("quartermaster login --addr {nodes} --user admin")).succeeds();
-    terminal.follow(&steps_of(PAGE));
-
-    // Each entry is the time at which the cluster has stored a reading, and the hour that the reading shows.
+/// Reads the server every 100 minutes, and kills the leader at midday. Returns the time at which the cluster has stored
+/// each reading, and the hour that the reading shows.
+fn read_through_a_day(terminal: &mut Terminal, midnight: u64) -> Vec<(u64, u64)> {
     let mut readings = Vec::new();
     for minutes in (0..16).map(|step| step * 100) {
         if minutes == 700 {
@@ -79,13 +68,33 @@ fn the_bill_equals_the_ledger_to_the_cent_after_a_failover() {
             if now + 60 > at { Ok(()) } else { Err(now.to_string()) }
         });
         let agent = format!(
-            "quartermaster agent --once --config agent.toml --state-dir state --token-file agent.token --addr {nodes}"
+            "quartermaster agent --once --config agent.toml --state-dir state --token-file agent.token --addr {NODES}"
         );
         terminal.run(&agent).succeeds();
         readings
             .push((time(&cluster.get(node, "/api/v1/sources/eda")["read_at"]).as_millisecond().unsigned_abs(), hour));
     }
+    readings
+}
 
+#[test]
+fn the_bill_equals_the_ledger_to_the_cent_after_a_failover() {
+    require!(Faketime);
+
+    // The clocks begin at 23:00, so that the next day has readings on both sides.
+    let midnight = (unix_seconds() / DAY + 2) * DAY;
+    let mut cluster = Cluster::start_in_zone(3, "Etc/UTC");
+    cluster.token = crate::cluster::outages::token(&cluster, 30 * DAY * 1_000);
+    cluster.kill_all();
+    cluster.set_clock_offset(&offset(midnight - HOUR));
+    cluster.start_all();
+    (0..3).for_each(|node| cluster.wait_ready(node));
+
+    let mut terminal = Terminal::new(cluster);
+    terminal.run(&format!("quartermaster login --addr {NODES} --user admin")).succeeds();
+    terminal.follow(&steps_of(PAGE));
+
+    let readings = read_through_a_day(&mut terminal, midnight);
     let mut ledger: BTreeMap<String, u64> = BTreeMap::new();
     let on_the_day = |ms: u64| ms.clamp(midnight * 1_000, (midnight + DAY) * 1_000);
     for [(from, hour), (to, _)] in readings.array_windows() {

@@ -176,6 +176,8 @@ fn events() -> Vec<Event> {
     ]
     .into_iter()
     .chain(seat_events())
+    .chain(crate::surveys::sample_events())
+    .chain([crate::mirrors::sample_event()])
     .chain(crate::script::jobs::events())
     .chain(source_events().map(Event::Source))
     .chain(crate::fair_use::sample_events())
@@ -269,12 +271,7 @@ fn seat_events() -> Vec<Event> {
         expires: Moment(2),
     };
     let seats = events.into_iter().chain(ended).chain(binding_events(until)).map(Event::Seat);
-    [license, Event::TokenPut { token }]
-        .into_iter()
-        .chain(seats)
-        .chain(crate::surveys::sample_events())
-        .chain([crate::mirrors::sample_event()])
-        .collect()
+    [license, Event::TokenPut { token }].into_iter().chain(seats).collect()
 }
 
 /// A license with one of each term that is no meter, and of the last format and grant.

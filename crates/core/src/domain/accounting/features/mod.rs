@@ -121,7 +121,7 @@ pub(in crate::domain) fn measure(state: &mut State, event: &SourceEvent) {
         SourceEvent::Described { .. } | SourceEvent::Amended { .. } => open.settle_all(&source, now, has_room),
         // A reading without a survey has failed, or says nothing about the holders.
         SourceEvent::Read { .. } | SourceEvent::Forgotten { .. } => open.end_reading(&source, now, has_room),
-        _ => return,
+        SourceEvent::Assessed { .. } | SourceEvent::Marked { .. } => return,
     }
     state.accounting.open_features.insert(name.clone(), open);
 
